@@ -68,9 +68,9 @@ fn all_draws_as_many_faults_as_the_page_says() {
         all - options.left_out().len()
     };
     let sentence = format!(
-        "{} of {all} with the default options, and all {} with `--time-limit 155s`",
-        drawn("--faults all"),
-        drawn("--faults all --time-limit 155s")
+        "{} of {all} in a minute, and all {} with `--time-limit 155s`",
+        drawn("--faults all --interval 9s"),
+        drawn("--faults all --interval 9s --time-limit 155s")
     );
     assert!(FAULTS_PAGE.contains(&sentence), "{sentence}");
 }

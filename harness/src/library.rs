@@ -4,6 +4,7 @@
 //! child process of the same program, which [`embed!`](crate::embed) turns into the harness before
 //! its `main` begins.
 
+use std::collections::BTreeMap;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use systems::protocol::Protocol;
 use systems::{System, SystemOptions};
 use workloads::checker::CheckerInfo;
+use workloads::history::effect::{Effect, Effects};
 use workloads::workload::{Interface, Workload};
 
 use crate::campaign::child_runs::ChildRuns;
@@ -45,6 +47,7 @@ pub struct Registry {
     protocols: Vec<Protocol>,
     workloads: Vec<Workload>,
     checkers: Vec<CheckerInfo>,
+    effects: BTreeMap<&'static str, Effects>,
 }
 
 impl Registry {
@@ -66,6 +69,13 @@ impl Registry {
         self
     }
 
+    /// Declares the effect of a function of an added workload. Familiar names, such as `read` or `put`,
+    /// have a default.
+    pub fn effect(mut self, workload: &'static str, f: &str, effect: Effect) -> Registry {
+        self.effects.entry(workload).or_default().declare(f, effect);
+        self
+    }
+
     /// Adds a checker.
     pub fn checker(mut self, checker: CheckerInfo) -> Registry {
         self.checkers.push(checker);
@@ -77,6 +87,13 @@ impl Registry {
         if let Some(name) = self.taken_name() {
             return Err(BadUsage(format!("the registry adds {name}, which is built in")));
         }
+        let is_added = |name: &&str| self.workloads.iter().any(|workload| workload.name == *name);
+        if let Some(name) = self.effects.keys().copied().find(|name| !is_added(name)) {
+            return Err(BadUsage(format!(
+                "the registry has effects for {name}, but not that workload"
+            )));
+        }
+        workloads::registry::declare(self.effects);
         systems::protocol::extend(self.protocols);
         workloads::registry::extend(self.workloads, self.checkers);
         Ok(())

@@ -169,6 +169,9 @@ fn a_correct_server_is_valid() {
     let finished = run(&folder, |spec| spec).unwrap();
     finished.assert_valid();
     assert!(finished.summary().contains("numbers differ"), "{}", finished.summary());
+    let figures = finished.figures().unwrap();
+    assert!(finished.summary().contains(&figures.asked.unwrap().to_string()));
+    assert!(finished.failures().is_empty());
     assert!(finished.folder.join("report.html").is_file());
 }
 
@@ -178,6 +181,7 @@ fn a_violation_is_a_result(world: World) {
     let finished = run(&folder, forgets).unwrap();
     assert_eq!(finished.results.verdict, Verdict::Invalid);
     assert!(finished.results.checks[0].summary.ends_with("was taken twice"));
+    assert_eq!(Vec::from_iter(finished.failures().iter().map(|it| it.verdict)), [Verdict::Invalid]);
     assert!(
         std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| finished.assert_valid())).is_err()
     );

@@ -1,9 +1,12 @@
 //! The table of workloads, and the workloads and checkers that a program adds to the built-in ones.
 //! ARCHITECTURE.md has the steps for a new built-in one.
 
+use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
 use checker::{CHECKERS, CheckerInfo};
+
+use history::effect::Effects;
 
 use crate::workload::{self, Workload};
 
@@ -42,6 +45,20 @@ static ADDED: OnceLock<(Vec<Workload>, Vec<CheckerInfo>)> = OnceLock::new();
 /// a built-in name takes precedence.
 pub fn extend(workloads: Vec<Workload>, checkers: Vec<CheckerInfo>) {
     ADDED.get_or_init(|| (workloads, checkers));
+}
+
+static DECLARED: OnceLock<BTreeMap<&'static str, Effects>> = OnceLock::new();
+
+/// Declares the effects of added workloads, by their names. Only the first call counts.
+#[doc(hidden)]
+pub fn declare(effects: BTreeMap<&'static str, Effects>) {
+    DECLARED.get_or_init(|| effects);
+}
+
+/// The effects of a built-in or added workload.
+#[doc(hidden)]
+pub fn effects(workload: &str) -> &'static Effects {
+    DECLARED.get().and_then(|declared| declared.get(workload)).unwrap_or(Effects::FAMILIAR)
 }
 
 /// The built-in workloads, and the added ones.

@@ -173,6 +173,9 @@ impl Injector {
             Ok(Installed { fault, observation, quorum_left }) => {
                 // A system of several services may need any one of their nodes.
                 record.parameters["quorum_left"] = json!(quorum_left && aim.is_none());
+                if aim.is_some() {
+                    record.parameters[record::QUORUM_LEFT_IN_GROUP] = json!(quorum_left);
+                }
                 note(&mut record, "install", observation);
                 tracing::info!(fault = %record.description, outcome = ?record.outcome, "fault on");
                 self.keep(index, Active { fault, record: record.clone(), is_deferred: false });
@@ -199,7 +202,9 @@ impl Injector {
     pub(super) fn heal(&self, index: usize) -> Option<FaultRecord> {
         self.restart_nodes_that_gave_up();
         let Active { fault, mut record, .. } = self.active().remove(&index)?;
-        let observation = fault.heal(&self.context(index), &mut record);
+        let context = self.context(index);
+        record.parameters[record::HEAL_BEGAN] = context.now().into();
+        let observation = fault.heal(&context, &mut record);
         if let Observation::Deferred { reason, fault } = observation {
             tracing::info!(fault = %record.description, reason, "fault cannot be healed yet");
             // The record of the final heal does not mention the failed attempts.

@@ -45,7 +45,8 @@ struct State {
     stopped_since: Option<Instant>,
     /// Whether the client was paused when it last tried to continue.
     is_held: bool,
-    is_busy: bool,
+    /// Number of its open operations, with those of its spares.
+    open: usize,
     /// Number of operations that the client has completed.
     ended: u64,
     /// Total length of earlier pauses.
@@ -89,7 +90,7 @@ impl PausableClient {
     /// The state of the client now.
     pub fn observe(&self) -> Observed {
         let state = self.state();
-        Observed { is_held: state.is_held, is_busy: state.is_busy, ended: state.ended }
+        Observed { is_held: state.is_held, is_busy: state.open > 0, ended: state.ended }
     }
 
     /// Runs an operation of this client for at most `limit`, not counting pauses. None if it took
@@ -99,10 +100,10 @@ impl PausableClient {
         limit: Duration,
         operation: impl Future<Output = T>,
     ) -> Option<T> {
-        self.state().is_busy = true;
+        self.state().open += 1;
         let result = self.in_running_time(limit, operation).await;
         let mut state = self.state();
-        state.is_busy = false;
+        state.open -= 1;
         state.ended += 1;
         result
     }

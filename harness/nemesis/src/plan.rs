@@ -1,5 +1,7 @@
 //! The schedule of faults: a pure function of the options and the seed.
 
+mod paced;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,6 +10,8 @@ use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+#[doc(hidden)]
+pub use self::paced::{lead_out, paced};
 use super::fault::{ClusterShape, Fault, FaultKind};
 use super::footprint::separate;
 
@@ -161,21 +165,36 @@ impl<'a> Drawing<'a> {
             let windows_left = 1 + windows_left as usize;
             let begin = start + interval.mul_f64(self.rng.random_range(0.0..0.1));
             let length = on.mul_f64(self.rng.random_range(0.75..1.0));
+            // Each fault is drawn after its kind, as the seeds of stored runs expect.
             let mut here = Vec::new();
-            while here.len() < self.at_once_max() {
-                let kinds_left = self.decks.len() - drawn.len();
-                let is_needed =
-                    here.is_empty() || kinds_left + here.len() > windows_left * here.len();
-                if !is_needed && !self.rng.random_bool(another_probability) {
-                    break;
-                }
-                let kind = self.kinds.draw_other_than(&here, &mut self.rng);
+            while let Some(kind) =
+                self.next_kind(&here, &mut drawn, windows_left, another_probability)
+            {
                 here.push(kind);
-                drawn.insert(kind);
                 self.push(kind, begin, begin + length);
             }
             start += interval;
         }
+    }
+
+    /// A further kind for a window that has the kinds `here`; none if it gets no more.
+    fn next_kind(
+        &mut self,
+        here: &[usize],
+        drawn: &mut BTreeSet<usize>,
+        windows_left: usize,
+        another_probability: f64,
+    ) -> Option<usize> {
+        let kinds_left = self.decks.len() - drawn.len();
+        let is_needed = here.is_empty() || kinds_left + here.len() > windows_left * here.len();
+        if here.len() >= self.at_once_max()
+            || !is_needed && !self.rng.random_bool(another_probability)
+        {
+            return None;
+        }
+        let kind = self.kinds.draw_other_than(here, &mut self.rng);
+        drawn.insert(kind);
+        Some(kind)
     }
 
     /// Draws epochs with many faults, each with its own mix and weights, and a quiet interval after

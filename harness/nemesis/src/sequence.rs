@@ -10,6 +10,7 @@
 //! is armed from here. The run measures the recoveries, and says when the time of an episode has come.
 //! With `--await-recovery` it postpones a late episode and all later episodes, and skips none.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
@@ -94,6 +95,8 @@ struct State {
     admitted: Vec<bool>,
     /// For each of those episodes, the time by which it was postponed.
     delays: Vec<Duration>,
+    /// In a paced run, the time by which each step that has begun was postponed.
+    paced: BTreeMap<usize, Duration>,
     /// The last heal, until the recovery from it is confirmed.
     unconfirmed: Option<Healed>,
     has_ended: bool,
@@ -103,6 +106,11 @@ impl State {
     /// An episode that is not decided yet has the delay so far.
     fn delay(&self, episode: usize) -> Duration {
         self.delays.get(episode).or(self.delays.last()).copied().unwrap_or_default()
+    }
+
+    /// A step that has not begun has the delay so far.
+    fn pace(&self, index: usize) -> Duration {
+        self.paced.get(&index).or(self.paced.values().max()).copied().unwrap_or_default()
     }
 }
 
@@ -237,8 +245,19 @@ impl Sequence {
         self.state.lock().delay(position)
     }
 
+    /// Notes that a paced run begins a timed step so much later than planned.
+    #[doc(hidden)]
+    pub fn postpone_step(&self, index: usize, delay: Duration) {
+        self.state.lock().paced.insert(index, delay);
+    }
+
+    pub(crate) fn pace_of_step(&self, index: usize) -> Duration {
+        self.state.lock().pace(index)
+    }
+
     pub(crate) fn delay_of_step(&self, index: usize) -> Duration {
-        self.steps.get(index).map_or(Duration::ZERO, |step| self.delay_of_episode(step.episode))
+        let of_episode = |step: &Step| self.delay_of_episode(step.episode);
+        self.steps.get(index).map_or(Duration::ZERO, of_episode) + self.pace_of_step(index)
     }
 
     /// Ends the wait for the events of earlier episodes. False if an event has just come.
@@ -318,7 +337,8 @@ impl Sequence {
             state.progress[index].node = record.targets.first().copied();
             self.advance(&mut state);
         }
-        let delay = state.delay(step.episode).as_nanos() as u64;
+        let paced = state.paced.get(&index).copied().unwrap_or_default();
+        let delay = (state.delay(step.episode) + paced).as_nanos() as u64;
         if delay > 0 {
             record.parameters[POSTPONED] = delay.into();
             // A fault at an event is planned for the time of its event.

@@ -13,6 +13,13 @@ pub const EVENT: &str = "event";
 /// The parameter that is true if a fault of an episode did not act, and the run can be valid without it.
 pub const OPTIONAL: &str = "optional";
 
+/// In a system of several services, the parameter that is true if a majority of the fault's own group
+/// stayed connected and running.
+pub const QUORUM_LEFT_IN_GROUP: &str = "quorum_left_in_group";
+/// The parameter with the time at which the heal began. A node may serve again before the heal is complete.
+#[doc(hidden)]
+pub const HEAL_BEGAN: &str = "heal_began";
+
 /// Outcome of a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -57,6 +64,21 @@ pub struct FaultRecord {
     pub heal_failure: Option<String>,
     /// Results of the probes after the install and after the heal.
     pub evidence: Value,
+}
+
+impl FaultRecord {
+    /// The time from which it was being installed; none if it never was.
+    #[doc(hidden)]
+    pub fn install_began(&self) -> Option<u64> {
+        let is_timed = self.parameters.get(EVENT).is_none();
+        self.installed_time.map(|time| if is_timed { time.min(self.planned_time) } else { time })
+    }
+
+    /// Whether a majority of the nodes among which it acted stayed connected and running.
+    #[doc(hidden)]
+    pub fn leaves_majority(&self) -> bool {
+        self.parameters[QUORUM_LEFT_IN_GROUP] == true || self.parameters["quorum_left"] != false
+    }
 }
 
 /// Adds a record, in place of an earlier one of the same fault.

@@ -14,7 +14,9 @@ mod read_mode;
 #[doc(hidden)]
 pub mod refusal;
 
-pub use fault::{EVENT, FaultOutcome, FaultRecord, OPTIONAL, replace_or_push};
+pub use fault::{
+    EVENT, FaultOutcome, FaultRecord, HEAL_BEGAN, OPTIONAL, QUORUM_LEFT_IN_GROUP, replace_or_push,
+};
 pub use node_id::NodeId;
 pub use read_mode::ReadMode;
 

@@ -9,6 +9,7 @@ use workloads::checker::{Check, CounterexampleOperation, Verdict};
 use workloads::history::Event;
 
 use crate::assertions::Assertions;
+use crate::effects::RunEffects;
 use crate::exit_code::{Exit, Tally};
 use crate::figures::{Figures, LoadRecord, Measurement, Recording, Scope};
 use crate::numbers::{FaultRecovery, LatencyScope, RecoveryOutcome};
@@ -163,7 +164,9 @@ fn summary(
     }
     sentences.push(found(results));
     if let Some(explained) = first_counterexample(results) {
-        sentences.extend(foreign_answer::in_counterexample(explained, events));
+        let effects = RunEffects::of_run(run);
+        let effects = effects.of(&run.workload);
+        sentences.extend(foreign_answer::in_counterexample(explained, events, effects));
         sentences.extend(circumstances(explained, results));
         let installed =
             folder.map(|folder| node_log::snapshots_installed(folder, facts)).unwrap_or_default();

@@ -10,6 +10,26 @@ use crate::{shown, words};
 
 /// Passes the name and the text of each line to `line`.
 pub(crate) fn write(figures: &Figures, recovery: &Recovery, line: &mut impl FnMut(&str, String)) {
+    if let Some(asked) = figures.asked {
+        line("asked", asked.to_string());
+    }
+    if let Some(text) = failover(figures) {
+        line("failover", text);
+    }
+    if let Some(all) = figures.at_majority(Operations::All) {
+        line(
+            "majority",
+            format!("available: {}", shares(|operations| figures.at_majority(operations))),
+        );
+        let under_fault = figures.row(&Scope { phase: Phase::UnderFault, ..all.scope.clone() });
+        [all].into_iter().chain(under_fault).for_each(|row| line("", latency(row)));
+    }
+    line("recovery", shown::line(&recovery.summary));
+    if figures.faults.len() > 1
+        && let Some(text) = longest(figures, |fault| fault.recovery, |_| String::new())
+    {
+        line("", text);
+    }
     line("available", availability(figures));
     let phases = match figures.faults.as_slice() {
         [] => vec![Phase::All],
@@ -19,33 +39,39 @@ pub(crate) fn write(figures: &Figures, recovery: &Recovery, line: &mut impl FnMu
     for (position, row) in rows.enumerate() {
         line(if position == 0 { "latency" } else { "" }, latency(row));
     }
-    if let Some(text) = longest(figures, |fault| fault.failover, leader_change) {
-        line("failover", text);
-    }
-    line("recovery", shown::line(&recovery.summary));
-    if figures.faults.len() > 1
-        && let Some(text) = longest(figures, |fault| fault.recovery, |_| String::new())
-    {
-        line("", text);
-    }
     figures.notes.iter().for_each(|note| line("note", one_line(note)));
 }
 
-/// `reads 99.1 %, writes 71.0 % of those due; longest time without a successful write 2.1 s`
-fn availability(figures: &Figures) -> String {
-    let share = |operations: Operations| {
-        let row = figures.row(&Scope::new(Phase::All, operations))?;
-        Some(format!("{} {}", row.scope.operations, words::share(row.served, row.due)))
+fn failover(figures: &Figures) -> Option<String> {
+    let remark = |fault: &FaultFigures| match fault.ended_by_heal {
+        true => "; only the heal ended the outage".to_owned(),
+        false => leader_change(fault),
     };
-    let shares =
-        Vec::from_iter([Operations::Reads, Operations::Writes].into_iter().flat_map(share));
+    let has_no_majority = figures.faults.iter().map(|fault| fault.has_no_majority).min();
+    longest(figures, |fault| fault.failover, remark).or_else(|| {
+        (has_no_majority == Some(true)).then(|| "none: no fault left a healthy majority".to_owned())
+    })
+}
+
+/// `reads 99.1 %, writes 71.0 %`
+fn shares<'a>(row: impl Fn(Operations) -> Option<&'a Row>) -> String {
+    let rows = [Operations::Reads, Operations::Writes].into_iter().filter_map(row);
+    let share =
+        |row: &Row| format!("{} {}", row.scope.operations, words::share(row.served, row.due));
+    Vec::from_iter(rows.map(share)).join(", ")
+}
+
+/// `reads 99.1 %, writes 71.0 %; longest time without a successful write: 2.1 s`
+fn availability(figures: &Figures) -> String {
+    let shares = shares(|operations| figures.row(&Scope::new(Phase::All, operations)));
     if shares.is_empty() {
         return "no operation was due".to_owned();
     }
     let outage = figures.write_outage.map_or_else(String::new, |outage| {
         format!("; longest time without a successful write: {outage}")
     });
-    format!("{}{outage}", shares.join(", "))
+    let all = if figures.at_majority(Operations::All).is_some() { "to all clients: " } else { "" };
+    format!("{all}{shares}{outage}")
 }
 
 /// `during faults: p50 3 ms, p90 not served (served operations: p50 2 ms, p90 9 ms)`

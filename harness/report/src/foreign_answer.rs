@@ -4,19 +4,20 @@
 //! may show that the value belongs to another key.
 
 use workloads::checker::CounterexampleOperation;
+use workloads::history::effect::{Effect, Effects};
 use workloads::history::{Event, EventKind, Value};
 
 use crate::words;
-
-/// Functions that return values which other operations wrote.
-const READS: [&str; 3] = ["read", "get", "dequeue"];
 
 /// One sentence about the first such read of a counterexample, if it has one.
 pub(crate) fn in_counterexample(
     operations: &[CounterexampleOperation],
     events: &[Event],
+    effects: &Effects,
 ) -> Option<String> {
-    operations.iter().filter(|it| READS.contains(&it.f.as_str())).find_map(|read| {
+    // These return values that other operations wrote.
+    let returns = |f: &str| matches!(effects.of_function(f), Some(Effect::Read | Effect::Removal));
+    operations.iter().filter(|it| returns(&it.f)).find_map(|read| {
         let answer = completion(read, events).filter(|it| it.kind == EventKind::Ok)?;
         let value = newest(&answer.value)?;
         let write = first_write(value, events).filter(|write| write.key != answer.key && write.index < answer.index)?;
@@ -65,7 +66,11 @@ mod tests {
             (event.key, event.value) = (Some(key.into()), value.parse().unwrap());
         }
         events[5].key = Some(1.into());
-        in_counterexample(&fixtures::invalid_check().counterexamples[0].operations[2..], &events)
+        in_counterexample(
+            &fixtures::invalid_check().counterexamples[0].operations[2..],
+            &events,
+            Effects::FAMILIAR,
+        )
     }
 
     #[test]

@@ -22,6 +22,8 @@ pub mod combined;
 pub mod commands;
 pub mod coverage;
 pub mod disk_losses;
+#[doc(hidden)]
+pub mod effects;
 pub mod exit_code;
 mod figure_lines;
 pub mod figures;

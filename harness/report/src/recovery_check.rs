@@ -64,7 +64,7 @@ pub(crate) fn judge(
             format!("recovered at most {took}; {since}")
         }
         Some(last) if last.time > limit => format!(
-            "recovered between {} and {took}: the load was too sparse to tell; {since}",
+            "recovered between {} and {took}: the operations do not tell more; {since}",
             words::duration(last.at_least)
         ),
         Some(_) => format!("recovered {took}; {since}"),

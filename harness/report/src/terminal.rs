@@ -80,6 +80,19 @@ pub fn summary_of(judged: &Judged<'_>, report: &str, colour: Colour) -> String {
     render(recording, &judged.results, Some(&judged.measurement.figures), report, colour)
 }
 
+/// The same from the files of a run. `figures` are none for a run of an earlier release.
+#[doc(hidden)]
+pub fn summary_with_figures(
+    run: &RunInfo,
+    results: &Results,
+    faults: &[FaultRecord],
+    figures: Option<&Figures>,
+    report: &str,
+) -> String {
+    let recording = Recording { run, facts: &results.facts, events: &[], faults };
+    render(recording, results, figures, report, Colour::Never)
+}
+
 fn render(
     Recording { run, facts, faults, .. }: Recording<'_>,
     results: &Results,
@@ -309,12 +322,15 @@ mod tests {
                             Valid    crash: no node ended by itself, or logged an unexpected panic or fatal line
                 operations  100 (96 ok, 0 fail, 4 info)
                 faults      1 installed, 0 skipped, 0 indeterminate
-                available   reads 96.0 %
+                asked       no single leader was seen; 20 reads and 0 writes went to a node under a fault
+                majority    available: reads 100 %
+                            whole run: p50 10 ms, p90 10 ms
+                recovery    recovered 10 ms after the last heal (limit 10 s); since then 40 read succeeded, on n1
+                available   to all clients: reads 96.0 %
                 latency     whole run: p50 10 ms, p90 50 ms, p99 not served (served operations: p50 10 ms, p90 50 ms)
                             quiet: p50 10 ms, p90 10 ms
                             during faults: p50 50 ms, p90 not served (served operations: p50 50 ms, p90 50 ms)
                             during recovery: too few operations (1)
-                recovery    recovered 10 ms after the last heal (limit 10 s); since then 40 read succeeded, on n1
                 note        this run did not record the delays of the harness, or when operations were dropped
                 seed        42
                 repeat      harness --workload register --faults partition --seed 42
@@ -346,12 +362,15 @@ mod tests {
                             Valid    crash: no node ended by itself, or logged an unexpected panic or fatal line
                 operations  100 (96 ok, 0 fail, 4 info)
                 faults      1 installed, 0 skipped, 0 indeterminate
-                available   reads 96.0 %
+                asked       no single leader was seen; 20 reads and 0 writes went to a node under a fault
+                majority    available: reads 100 %
+                            whole run: p50 10 ms, p90 10 ms
+                recovery    not recovered 10 s after the last heal
+                available   to all clients: reads 96.0 %
                 latency     whole run: p50 10 ms, p90 50 ms, p99 not served (served operations: p50 10 ms, p90 50 ms)
                             quiet: p50 10 ms, p90 10 ms
                             during faults: p50 50 ms, p90 not served (served operations: p50 50 ms, p90 50 ms)
                             during recovery: p50 10 ms, p90 10 ms
-                recovery    not recovered 10 s after the last heal
                 note        this run did not record the delays of the harness, or when operations were dropped
                 seed        42
                 repeat      harness --workload register --faults partition --seed 42

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use nemesis::sequence::postponement;
 use record::{FaultOutcome, FaultRecord};
 use report::recorded_run;
 
@@ -157,14 +158,14 @@ fn scenario(run: &Path) -> anyhow::Result<Scenario> {
 
     let mut scenario = spec.to_scenario(String::new());
     let defaults = RunSpec::default().search_path("").to_scenario(String::new()).options;
-    // A file with these two and without `first-start` counts as one of an earlier release.
+    // A file with these two and without `first-start` or `spares` counts as one of an earlier release.
     let looks_earlier = spec.changed_options().contains(&"fabric");
     scenario.options.retain(|name, value| match name {
         "system" => spec.adapter.is_none(),
         crate::scenario::LIMIT => true,
         // They only decide which steps are drawn.
         "faults-at-once" | "interval" | "program" => false,
-        "first-start" if looks_earlier => true,
+        "first-start" | "spares" if looks_earlier => true,
         _ if info.ignores(&name.replace('-', "_")) => false,
         _ => ALWAYS_KEPT.contains(&name) || defaults.get(name) != value,
     });
@@ -221,7 +222,14 @@ pub(crate) fn hide_folders(scenario: &mut Scenario) {
 pub(crate) fn begun_steps(spec: &RunSpec, faults: &[FaultRecord]) -> Vec<BegunStep> {
     // There a step has a part in the times and nodes of others.
     let keeps_all = spec.episodes || spec.steps.iter().any(Step::is_dependent);
-    let begun = spec.steps.iter().enumerate().filter_map(|(position, step)| {
+    // The last steps of a paced run never get a turn.
+    let planned =
+        |fault: &FaultRecord| Duration::from_nanos(fault.planned_time) - postponement(fault);
+    let timed = faults.iter().filter(|fault| fault.parameters.get(record::EVENT).is_none());
+    let last = timed.map(planned).max().filter(|_| spec.paced);
+    let had_turn =
+        |(_, step): &(usize, &Step)| step.is_at_event() || last.is_none_or(|last| step.at <= last);
+    let begun = spec.steps.iter().enumerate().filter(had_turn).filter_map(|(position, step)| {
         let trigger = step.trigger();
         let time = triggered_at(&spec.steps, position, faults)
             .map(Duration::from_nanos)

@@ -3,8 +3,10 @@
 use std::path::PathBuf;
 
 use report::exit_code::{self, Tally};
+use report::figures::Figures;
 use report::results::Results;
 use report::{recorded_run, terminal};
+use workloads::checker::Check;
 
 /// A run that has a verdict.
 #[derive(Debug, serde::Serialize, serde::Deserialize)]
@@ -12,7 +14,7 @@ use report::{recorded_run, terminal};
 pub struct Finished {
     /// The exit code of the command line.
     pub exit_code: i32,
-    /// The verdict, the checks and the numbers, as in `results.json`.
+    /// The verdict and the checks, as in `results.json`. For latency and availability, use [`Finished::figures`].
     pub results: Results,
     /// The folder with the history, the logs and `report.html`.
     pub folder: PathBuf,
@@ -28,13 +30,30 @@ impl Finished {
         assert!(self.exit_code == exit_code::VALID, "the run is not valid\n{}", self.summary());
     }
 
+    /// Latency, availability, failover and recovery, as the command line prints them. They are read from
+    /// the folder, so there are none once it is removed.
+    pub fn figures(&self) -> Option<Figures> {
+        recorded_run::figures(&self.folder).ok().flatten()
+    }
+
+    /// One check for each entry of `failures.json`, with a sentence and an example of that failure alone.
+    pub fn failures(&self) -> Vec<Check> {
+        super::failures::read(&self.folder).into_iter().map(|failure| failure.check).collect()
+    }
+
     /// The summary that the command line prints.
     pub fn summary(&self) -> String {
         let report = self.folder.join("report.html").display().to_string();
         match recorded_run::info(&self.folder) {
             Ok(info) => {
-                let facts = &self.results.facts;
-                terminal::summary(&info, facts, &self.results, &report, terminal::Colour::Never)
+                let faults = recorded_run::faults(&self.folder).unwrap_or_default();
+                terminal::summary_with_figures(
+                    &info,
+                    &self.results,
+                    &faults,
+                    self.figures().as_ref(),
+                    &report,
+                )
             }
             Err(error) => format!("exit code {}; {error}", self.exit_code),
         }

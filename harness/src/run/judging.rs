@@ -2,6 +2,7 @@
 
 use check::promise::{self, Part};
 use nemesis::record::FaultRecord;
+use report::effects::RunEffects;
 use report::results::RunFacts;
 use workloads::checker::{Budget, Check};
 use workloads::history::Event;
@@ -11,6 +12,7 @@ use super::phases::exercised;
 /// The checks of each workload, on its own operations.
 pub(crate) fn checks(
     parts: &[Part],
+    effects: &RunEffects,
     events: &[Event],
     faults: &[FaultRecord],
     facts: &RunFacts,
@@ -20,7 +22,8 @@ pub(crate) fn checks(
     for part in parts {
         let events = part.clients.events(events);
         let mut checks = promise::checks(part.workload, part.promise, &events, budget);
-        exercised::tighten(&mut checks, part.workload, &events, faults, facts);
+        let effects = effects.of(part.workload.name);
+        exercised::tighten(&mut checks, part.workload, effects, &events, faults, facts);
         if parts.len() > 1 {
             checks.extend(exercised::beside_others(&events, faults, facts));
         }
@@ -67,7 +70,8 @@ mod tests {
             }
         }
         let budget = CheckBudget::start(Duration::from_secs(60), 2 << 30);
-        let checks = checks(&parts, &events, &[], &fixtures::facts(), &budget);
+        let checks =
+            checks(&parts, &RunEffects::default(), &events, &[], &fixtures::facts(), &budget);
         let worst = |name| {
             let own = checks.iter().filter(|check| workload_of(check) == Some(name));
             own.map(|check| check.verdict).max()

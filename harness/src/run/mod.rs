@@ -44,6 +44,7 @@ use platform::namespaces::Entered;
 use platform::{NodeId, Platform, output};
 use record::program;
 use report::analysis::Judged;
+use report::effects::EFFECTS;
 use report::exit_code::{Exit, Tally};
 use report::figures::Recording;
 use report::files::{self, WriteError};
@@ -360,11 +361,12 @@ async fn judge<'a>(
     let budget =
         CheckBudget::start(options.spec.check_time_budget, options.spec.check_memory_budget);
     let parts = options.parts.clone();
+    let effects = options.effects();
     let events = recorded.events.clone();
     let faults = recorded.faults.clone();
     let facts = recorded.facts.clone();
     let judged = tokio::task::spawn_blocking(move || {
-        judging::checks(&parts, &events, &faults, &facts, &budget)
+        judging::checks(&parts, &effects, &events, &faults, &facts, &budget)
     });
     let mut checks: Vec<Check> = judged.await.unwrap_or_else(|_| {
         recorded.facts.harness_failures.push("the checker panicked".to_owned());
@@ -445,6 +447,7 @@ fn run_info(
     }
     recorded_images::record(&mut recorded[DESCRIPTION], &mut platform_notes);
     combined::record(&mut recorded, &options.parts);
+    recorded[EFFECTS] = serde_json::json!(options.effects());
     RunInfo {
         format: FORMAT,
         run: run_folder.name().to_owned(),

@@ -4,8 +4,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use systems::{Adapter, only_reads};
+use systems::Adapter;
 use workloads::generator::{Generator, Invocation};
+use workloads::history::effect::Effects;
 use workloads::history::{Event, EventKind, Process, Value};
 use workloads::workload::Workload;
 
@@ -17,7 +18,8 @@ pub(crate) fn refusal(description: &Adapter, workload: &Workload) -> Option<&'st
     if description.follows_leader() {
         return Some("the clients of this system follow the leader");
     }
-    let has_reads = workload.required.iter().any(|f| only_reads(f, &Value::Null));
+    let effects = description.effects(workload.name);
+    let has_reads = workload.required.iter().any(|f| effects.only_reads(f, &Value::Null));
     (!has_reads).then_some("the workload has no reads")
 }
 
@@ -36,6 +38,7 @@ impl Exception {
 /// `left_out`.
 pub(in crate::run) fn limit(
     generator: Box<dyn Generator>,
+    effects: Effects,
     only_read: Vec<bool>,
     exception: Exception,
     left_out: Vec<String>,
@@ -43,11 +46,12 @@ pub(in crate::run) fn limit(
     if !only_read.contains(&true) && left_out.is_empty() {
         return generator;
     }
-    Box::new(Limited { generator, only_read, exception, left_out })
+    Box::new(Limited { generator, effects, only_read, exception, left_out })
 }
 
 struct Limited {
     generator: Box<dyn Generator>,
+    effects: Effects,
     only_read: Vec<bool>,
     exception: Exception,
     left_out: Vec<String>,
@@ -59,7 +63,7 @@ impl Generator for Limited {
             let invocation = self.generator.next(worker);
             let is_allowed = !self.only_read[worker]
                 || self.exception.0.load(Ordering::Relaxed)
-                || only_reads(invocation.f, &invocation.value);
+                || self.effects.only_reads(invocation.f, &invocation.value);
             if is_allowed && self.left_out.iter().all(|f| f != invocation.f) {
                 return invocation;
             }
@@ -79,6 +83,10 @@ impl Generator for Limited {
             self.generator.observe(worker, &failure);
         }
         self.generator.next(worker)
+    }
+
+    fn lone_key(&mut self, f: &str) -> Option<Value> {
+        self.generator.lone_key(f)
     }
 
     fn observe(&mut self, worker: usize, completion: &Event) {

@@ -55,7 +55,12 @@ impl Options {
     /// write all options, also those that people leave out, so only such a file lacks a newer one.
     pub(super) fn keep_earlier_defaults(&mut self) {
         let has = |name: &str| self.values.contains_key(name);
-        if has("check-time-budget") && has("fabric") && !has("first-start") {
+        let is_recorded = has("check-time-budget") && has("fabric");
+        let [has_spares, has_first_start] = ["spares", "first-start"].map(has);
+        if is_recorded && !has_spares {
+            self.set("spares", "none");
+        }
+        if is_recorded && !has_first_start {
             self.set("first-start", "unsynced");
             if self.get("world").as_deref() == Some("sealed") {
                 self.set("earlier-release", true);

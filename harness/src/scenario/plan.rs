@@ -83,8 +83,11 @@ pub fn planned(steps: &[Step], setting: &Setting) -> Result<Vec<PlannedFault>, S
         let (own, drawn): (u64, u64) = (rng.random(), rng.random());
         let kind = fault_kind(&step.fault).map_err(|source| StepError::Kind { number, source })?;
         let overlaps = |other: &PlannedFault| {
-            let has_fixed_time = strike(other).is_none() && !names_same(&other.fault.variant());
-            other.kind == kind && other.stop > step.at && has_fixed_time && !are_apart(step, other)
+            let has_fixed_time = || strike(other).is_none() && !names_same(&other.fault.variant());
+            other.kind == kind
+                && other.stop > step.at
+                && has_fixed_time()
+                && !are_apart(step, other)
         };
         if step.length.is_zero() {
             return Err(StepError::Empty { number });

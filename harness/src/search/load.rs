@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
+use workloads::history::effect::Effects;
 use workloads::history::{Event, EventKind};
 use workloads::workload::{Interface, Workload};
 
@@ -11,7 +12,6 @@ use super::space::Space;
 use super::steering::Steering;
 use super::switches::{Chooser, Kind, Offer, Switch, Switches};
 use crate::failure::Failure;
-use crate::run::load::variety::NEVER_DROPPED;
 use crate::run::prepare::fit::without_operations;
 use crate::run::{RunSpec, combined};
 
@@ -165,17 +165,16 @@ impl Wanted<'_> {
                 }
             }
             // The first two prove a recovery, and the meaning of custom operations is not known.
-            let spare = workload
-                .required
-                .iter()
-                .skip(2)
-                .filter(|name| workload.is_built_in() && !NEVER_DROPPED.contains(name));
+            let spare =
+                workload.required.iter().skip(2).filter(|name| {
+                    workload.is_built_in() && !Effects::FAMILIAR.is_indispensable(name)
+                });
             for name in spare.filter(|name| !chooser.allows(&operation(workload, name))) {
                 without.push(name);
-                if workloads
-                    .iter()
-                    .any(|other| without_operations(other, Some(&without.join(","))).is_err())
-                {
+                if workloads.iter().any(|other| {
+                    without_operations(&self.space.description, other, Some(&without.join(",")))
+                        .is_err()
+                }) {
                     without.pop();
                 }
             }

@@ -178,7 +178,12 @@ impl Space {
                 );
                 let offered = self.description.offered_workloads();
                 let useless = offered.iter().filter(|workload| {
-                    without_operations(workload, self.without_operations.as_deref()).is_err()
+                    without_operations(
+                        &self.description,
+                        workload,
+                        self.without_operations.as_deref(),
+                    )
+                    .is_err()
                 });
                 let useless = Vec::from_iter(useless.map(|workload| workload.name));
                 self.workloads.retain(|name| !useless.contains(name));

@@ -23,7 +23,9 @@ pub(crate) fn run(ReportArgs { run: folder }: &ReportArgs) -> anyhow::Result<Tal
     let run = RecordedRun::read(folder)?;
     let parts = promise::parts_of_run(folder, &run.info)?;
     let budget = CheckBudget::start(std::time::Duration::from_secs(60), 2 << 30);
-    let mut checks = judging::checks(&parts, &run.events, &run.faults, &run.facts, &budget);
+    let effects = report::effects::RunEffects::of_run(&run.info);
+    let mut checks =
+        judging::checks(&parts, &effects, &run.events, &run.faults, &run.facts, &budget);
     checks.extend(recorded_run::node_checks(folder)?);
     let recording = Recording::new(&run.info, &run.facts, &run.events, &run.faults);
     let judged = analysis::judge(Some(folder), recording, checks);

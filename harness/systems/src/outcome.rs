@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use workloads::generator::{Invocation, only_reads};
+use workloads::history::effect::Effects;
 use workloads::history::{EventKind, Value};
 
 use super::Completion;
@@ -128,7 +129,18 @@ pub(crate) fn completion(
     failure: &Failure,
     change: &Change,
 ) -> Completion {
-    let doubt = failure.is_in_doubt() && change.is_open() && !is_read(invocation);
+    completion_by(Effects::FAMILIAR, invocation, failure, change)
+}
+
+/// The same for a workload with these effects.
+pub(crate) fn completion_by(
+    effects: &Effects,
+    invocation: &Invocation,
+    failure: &Failure,
+    change: &Change,
+) -> Completion {
+    let is_read = effects.only_reads(invocation.f, &invocation.value);
+    let doubt = failure.is_in_doubt() && change.is_open() && !is_read;
     let kind = if doubt || failure.ends_process() { EventKind::Info } else { EventKind::Fail };
     Completion { kind, value: invocation.value.clone(), error: Some(failure.to_string()) }
 }

@@ -259,10 +259,23 @@ pub trait System: Nodes {
         self.client(node, address, workload.interface)
     }
 
+    /// Whether a client costs no more than a connection, so that a run may have hundreds of spares.
+    #[doc(hidden)]
+    fn has_cheap_clients(&self) -> bool {
+        false
+    }
+
     /// Whether a node serves clients again: by default, whether it writes and reads a register.
     fn serves(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
         let client = self.client(node, address, Interface::Register);
         Box::pin(async move { register_error(node, client).await.is_none() })
+    }
+
+    /// Whether a node is healthy in its role, where only the leader takes operations: by default, whether
+    /// it tells its status.
+    #[doc(hidden)]
+    fn serves_in_role(&self, _node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
+        Box::pin(async move { self.status(address, self.status_patience()).await.is_some() })
     }
 
     /// Lets no later probe wait for one that is under way. A request to a node that was away may hang

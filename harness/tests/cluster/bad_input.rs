@@ -69,7 +69,7 @@ fn options_of_a_run() {
             &["does not work for the system omnipaxos", "a section [upgrade]"],
         ),
         (&["--time-limit", "soon"], &["'soon' for '--time-limit", "hint: "]),
-        (&["--time-limit", "3s"], &["leaves no room for a fault", "hint: "]),
+        (&["--time-limit", "3s", "--interval", "9s"], &["leaves no room for a fault", "hint: "]),
         (&["--time-limit", "999999999999y"], &["'999999999999y' for '--time-limit"]),
         (&["--check-time-budget", "31days"], &["too long", "hint: at most 30days"]),
         (&["--interval", "1s"], &["--interval must be at least 2s", "hint: "]),

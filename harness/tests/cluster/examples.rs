@@ -14,6 +14,11 @@ pub(crate) fn tests() -> Vec<Test> {
     vec![
         Test::new("examples::every_description_can_be_read", &[], every_description_can_be_read),
         Test::new(
+            "examples::a_concurrent_client_outlives_timeouts",
+            &[Python],
+            a_concurrent_client_outlives_timeouts,
+        ),
+        Test::new(
             "examples::a_maelstrom_program_is_judged",
             &[Python],
             a_maelstrom_program_is_judged,
@@ -154,4 +159,24 @@ fn mongodb_is_valid_under_operators() {
     let options = format!("--faults {faults} --program single --interval 15s --time-limit 65s");
     let ended = run_mongodb(&dir, &options);
     assert_valid_under(&dir, &ended, faults);
+}
+
+fn a_concurrent_client_outlives_timeouts() {
+    let dir = TestFolder::new();
+    let description = format!(
+        r#"
+        format = 2
+        workloads = ["register"]
+        node.start = ["python3", "{EXAMPLES}/adapter/store.py", "{{{{ address }}}}", "{{{{ data }}}}"]
+        node.own-ports = false
+        client.concurrent = true
+        client.run = ["sh", "-c", "echo started >&2; exec python3 -B {EXAMPLES}/adapter/concurrent_client.py"]
+        "#
+    );
+    fs::write(dir.path().join("adapter.toml"), description).expect("the folder is ours");
+    let options = "--adapter=adapter.toml --nodes=1 --rate=40 --time-limit=5s --faults=none --operation-timeout=500ms";
+    dir.expect_run(0, &Vec::from_iter(options.split(' ').chain(["--step=1s for 2s: pause all"])));
+    let run = dir.only_run();
+    assert!(run.text("history.jsonl").contains("no answer in time"));
+    assert_eq!(run.text("clients.log").matches("started").count(), 1);
 }

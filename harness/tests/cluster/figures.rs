@@ -18,6 +18,9 @@ pub(crate) fn tests() -> Vec<Test> {
         sealed("an_outage_of_writes_misses_its_limit", an_outage_of_writes_misses_its_limit),
         sealed("a_frozen_server_serves_nothing", a_frozen_server_serves_nothing),
         sealed("recovery_counts_from_the_heal", recovery_counts_from_the_heal),
+        sealed("service_must_return_to_its_level", service_must_return_to_its_level),
+        sealed("the_timeout_does_not_shape_the_figures", the_timeout_does_not_shape_the_figures)
+            .ci(),
     ]
 }
 
@@ -31,11 +34,12 @@ fn run(script: &str, options: &str, code: i32) -> TestFolder {
         workloads = ["register"]
         node.start = ["python3", "-S", "scripted.py", "{{{{ ip }}}}", "{{{{ port }}}}", "{{{{ data }}}}", "{script}"]
         client.run = ["python3", "-S", "scripted.py"]
+        client.env.FIRST_NODE = "{{{{ peers[0].address }}}}"
         "#
     );
     fs::write(dir.path().join("scripted.toml"), description).expect("the folder is ours");
     fs::write(dir.path().join("scripted.py"), include_str!("scripted.py")).expect("it is ours");
-    let usual = "--adapter=scripted.toml --world=sealed --nodes=1 --concurrency=5 --keys=1 --faults=none --seed=1";
+    let usual = "--adapter=scripted.toml --world=sealed --nodes=1 --keys=1 --faults=none --seed=1";
     dir.expect_run(code, &Vec::from_iter(usual.split(' ').chain(options.split("; "))));
     dir
 }
@@ -58,7 +62,7 @@ fn assert_near(measured: f64, truth: f64) {
 }
 
 fn latency_is_the_scripted_delay() {
-    let options = "--rate=4; --time-limit=30s; --limit=quiet p50 under 105ms; --limit=availability at least 100%";
+    let options = "--concurrency=5; --rate=4; --time-limit=30s; --limit=quiet p50 under 105ms; --limit=availability at least 100%";
     let figures = figures(&run("delays", options, 0));
     let latency = row(&figures, Operations::All).latency;
     assert_near(seconds(latency.get(Percentile::P50).and_then(Latency::time)), 0.1);
@@ -83,14 +87,14 @@ fn an_outage_of_writes_misses_its_limit() {
 }
 
 fn a_frozen_server_serves_nothing() {
-    let options =
-        "--rate=200; --time-limit=15s; --operation-timeout=6s; --step=2s for 5s: pause all";
+    let options = "--concurrency=5; --rate=200; --time-limit=15s; --operation-timeout=6s; --step=2s for 5s: pause all";
     let figures = figures(&run("plain", options, 0));
     let all = row(&figures, Operations::All);
     assert_near(all.due as f64, 3_000.0);
     assert_near(all.availability(), 10.0 / 15.0);
     assert_eq!(all.latency.get(Percentile::P90), Some(Latency::NotServed));
-    assert_near(seconds(figures.longest_failover().map(|outage| outage.time)), 5.0);
+    assert_near(seconds(figures.faults[0].write_outage.map(|outage| outage.time)), 5.0);
+    assert_eq!(figures.longest_failover(), None, "no other node could take over");
 }
 
 fn recovery_counts_from_the_heal() {
@@ -98,5 +102,38 @@ fn recovery_counts_from_the_heal() {
     let figures = figures(&run("slow-start", options, 3));
     assert!(row(&figures, Operations::Writes).availability() < 0.2, "it was down for 13 of 15 s");
     assert_near(seconds(figures.longest_recovery().map(|outage| outage.time)), 12.0);
-    assert_near(seconds(figures.longest_failover().map(|outage| outage.time)), 13.0);
+    assert_near(seconds(figures.faults[0].write_outage.map(|outage| outage.time)), 13.0);
+}
+
+fn service_must_return_to_its_level() {
+    let options = "--rate=60; --time-limit=7s; --recovery-limit=2s; --step=2s for 1s: pause all";
+    let results =
+        recorded_run::results(&run("degrades", options, 3).only_run().0).expect("results");
+    assert!(
+        results.summary.contains("service has not returned to its level"),
+        "{}",
+        results.summary
+    );
+}
+
+/// The server loses all requests for 3 s after the kill, and for 3 s after the heal.
+fn the_timeout_does_not_shape_the_figures() {
+    let measure = |timeout: &str| {
+        let options = format!(
+            "--nodes=3; --rate=100; --time-limit=20s; --step=3s for 5s: kill n3; --operation-timeout={timeout}"
+        );
+        let figures = figures(&run("loses", &options, 0));
+        let measured = [
+            seconds(figures.longest_failover().map(|outage| outage.time)),
+            seconds(figures.longest_recovery().map(|outage| outage.time)),
+            row(&figures, Operations::All).availability(),
+        ];
+        println!("timeout {timeout}: failover, recovery and availability are {measured:.3?}");
+        measured
+    };
+    for measured in ["300ms", "2s", "5s"].map(measure) {
+        for (measured, truth) in measured.into_iter().zip([3.0, 3.0, 14.0 / 20.0]) {
+            assert!((measured - truth).abs() <= 0.1 * truth, "{measured} is not near {truth}");
+        }
+    }
 }

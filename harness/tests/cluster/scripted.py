@@ -1,9 +1,13 @@
 """A correct register server with scripted delays and outages; without arguments, its client.
 
+The clients of all nodes use the server at FIRST_NODE if that variable is set.
+
 Usage: scripted.py IP PORT DATA SCRIPT
   delays       three of four requests take 100 ms, and the fourth takes 200 ms
   writes-down  writes are turned away from 1 s to 7 s after the first request
   slow-start   after a restart, everything is turned away for 12 s
+  loses        requests are never answered from 3 s to 6 s, and from 8 s to 11 s
+  degrades     from 3 s on, two of three requests are turned away
 """
 
 import itertools
@@ -44,6 +48,11 @@ class Registers:
         is_down = self.script == "writes-down" and 1 <= now - self.first_request < 7
         if is_down and request["f"] != "read":
             return UNAVAILABLE
+        age = now - self.first_request
+        if self.script == "loses" and (3 <= age < 6 or 8 <= age < 11):
+            threading.Event().wait()
+        if self.script == "degrades" and age >= 3 and next(self.numbers) % 3:
+            return UNAVAILABLE
         if self.script == "delays":
             time.sleep(0.1 if next(self.numbers) % 4 else 0.2)
         with self.lock:
@@ -81,7 +90,8 @@ def serve(ip: str, port: str, data: str, script: str) -> None:
 
 
 def client() -> None:
-    host, port = json.loads(input())["address"].rsplit(":", 1)
+    address = json.loads(input())["address"]
+    host, port = os.environ.get("FIRST_NODE", address).rsplit(":", 1)
     print(json.dumps({"type": "ok"}), flush=True)
     node = None
     for line in sys.stdin:

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use history::effect::{Dependence, Effect, familiar};
 use history::plural::counted;
 use history::{Operation, Outcome};
 use rustc_hash::FxHashSet;
@@ -24,10 +25,6 @@ const OBSERVERS: &[(&str, &[&str])] = &[
     ("monotonic-per-process", &["read"]),
     ("watch", &["watch"]),
 ];
-
-/// Functions that only change an object, and that all models allow at any time.
-const CHANGES: &[&str] =
-    &["write", "delete", "add", "remove", "enqueue", "push", "insert", "append", "transfer"];
 
 /// Functions that fail if the object is in another state. That is an answer, unless an error is
 /// named.
@@ -53,8 +50,9 @@ pub(crate) fn is_observation(operation: &Operation) -> bool {
     operation.outcome == Outcome::Ok && !(is_change(operation) && is_receipt)
 }
 
+/// Whether it only changes its object, and all models allow it at any time.
 fn is_change(operation: &Operation) -> bool {
-    CHANGES.contains(&operation.f.as_str())
+    matches!(familiar(&operation.f), Some((Effect::Write | Effect::Removal, Dependence::None)))
 }
 
 /// Turns a valid verdict into an unknown one if no operation succeeded that could have contradicted

@@ -24,6 +24,7 @@
 mod clients;
 mod detect;
 pub mod edn;
+pub mod effect;
 mod etcd;
 mod event;
 mod fields;

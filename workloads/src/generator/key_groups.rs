@@ -14,12 +14,17 @@ pub(super) const OPERATIONS_PER_KEY: usize = 300;
 /// Number of earlier keys that all workers of a group read in the final phase.
 const RECENT_KEYS: usize = 3;
 
+/// So many operations allow one key outside of the groups, because each such key costs a final read.
+const OPERATIONS_PER_LONE_KEY: usize = 50;
+
 /// Assigns keys to workers.
 #[derive(Debug)]
 pub(super) struct KeyGroups {
     concurrency: usize,
     groups: Vec<KeyGroup>,
     next_key: u64,
+    /// The number of operations that no lone key has used up yet.
+    credit: usize,
 }
 
 #[derive(Debug)]
@@ -46,6 +51,7 @@ impl KeyGroups {
             concurrency: options.concurrency.max(1),
             groups: (0..groups as u64).map(group).collect(),
             next_key: groups as u64,
+            credit: 0,
         }
     }
 
@@ -83,7 +89,15 @@ impl KeyGroups {
             self.next_key += 1;
         }
         group.operations += 1;
+        self.credit += 1;
         fresh
+    }
+
+    /// A new key that belongs to no group, unless there have been too many.
+    pub(super) fn lone_key(&mut self) -> Option<u64> {
+        self.credit = self.credit.checked_sub(OPERATIONS_PER_LONE_KEY)?;
+        self.next_key += 1;
+        Some(self.next_key - 1)
     }
 
     /// All keys that were used so far.
@@ -106,6 +120,19 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+
+    #[test]
+    fn lone_keys_are_few_and_are_read_at_the_end() {
+        let mut keys = KeyGroups::new(&GeneratorOptions { concurrency: 5, keys: 1, seed: 1 }, 5);
+        let draw = |_| {
+            keys.use_key(0);
+            keys.lone_key().filter(|key| *key != keys.key(0))
+        };
+        let lone = Vec::from_iter((0..1_000).filter_map(draw));
+        assert_eq!(lone.len(), 1_000 / OPERATIONS_PER_LONE_KEY);
+        let read = Vec::from_iter((0..5).flat_map(|worker| keys.final_keys(worker)));
+        assert!(lone.iter().all(|key| read.contains(key)));
+    }
 
     #[test]
     fn every_key_that_was_used_is_read_in_the_end() {

@@ -22,6 +22,7 @@ pub mod weighted;
 #[cfg(feature = "testing")]
 pub use synthetic::collection;
 
+use history::effect::Effects;
 use history::{Event, Value};
 
 /// An operation that a worker should invoke.
@@ -35,15 +36,9 @@ pub struct Invocation {
     pub value: Value,
 }
 
-/// Whether an operation with this function and value only reads.
+/// Whether an operation with this function and value only reads, by the default for its name.
 pub fn only_reads(f: &str, value: &Value) -> bool {
-    match f {
-        "read" | "scan" | "poll" | "watch" => true,
-        "txn" => {
-            value.as_list().unwrap_or_default().iter().all(|step| step[0].as_str() == Some("r"))
-        }
-        _ => false,
-    }
+    Effects::FAMILIAR.only_reads(f, value)
 }
 
 /// A kind of operation that only some runs of a workload have.
@@ -81,6 +76,13 @@ pub trait Generator: Send {
     /// Turns one of the [optional operations](crate::workload::Workload::optional_operations) on or off.
     #[doc(hidden)]
     fn switch(&mut self, _name: &str, _is_on: bool) {}
+
+    /// A new key for an operation with this function, which only the final reads will use again; none if
+    /// the operation must keep its key. On a shared key, the next write hides the loss of a slow write.
+    #[doc(hidden)]
+    fn lone_key(&mut self, _f: &str) -> Option<Value> {
+        None
+    }
 
     /// Reports the completion of an operation of `worker`, so that later operations can build on
     /// it.

@@ -119,6 +119,10 @@ impl Generator for RegisterGenerator {
         }
     }
 
+    fn lone_key(&mut self, f: &str) -> Option<Value> {
+        (f == "write").then(|| self.keys.lone_key())?.map(Value::from)
+    }
+
     fn observe(&mut self, worker: usize, completion: &Event) {
         let group = self.keys.group(worker);
         let key = Value::from(self.keys.key(group));

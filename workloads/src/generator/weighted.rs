@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 
+use history::effect::Effects;
 use history::{Event, Value};
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
@@ -74,6 +75,7 @@ pub struct WeightedGenerator {
     /// None if there is one object, without a key.
     keys: Option<KeyGroups>,
     values: Values,
+    effects: Effects,
 }
 
 #[derive(Debug)]
@@ -97,7 +99,13 @@ impl WeightedGenerator {
         let keys = KeyGroups::new(options, CLIENTS_PER_KEY);
         let rng = ChaCha8Rng::seed_from_u64(options.seed);
         let values = Values { rng, last_unique: 0, recent: vec![VecDeque::new(); keys.len()] };
-        Self { operations, keys: Some(keys), values }
+        Self { operations, keys: Some(keys), values, effects: Effects::default() }
+    }
+
+    /// The same generator for operations with these effects.
+    #[doc(hidden)]
+    pub fn with_effects(self, effects: Effects) -> Self {
+        Self { effects, ..self }
     }
 
     /// The same generator for one object, whose operations have no key.
@@ -175,7 +183,7 @@ impl Generator for WeightedGenerator {
     fn current_reads(&mut self) -> Vec<Invocation> {
         let is_usable = |operation: &&WeightedOperation| {
             operation.is_final
-                && (operation.weight > 0 || operation.f == "read")
+                && (operation.weight > 0 || self.effects.only_reads(operation.f, &Value::Null))
                 && !operation.argument.is_unique()
         };
         let keys = self.keys.as_ref().map(|keys| keys.current().map(Some).collect());

@@ -46,7 +46,7 @@ pub(super) fn choose_grudge(
 ) -> Result<Grudge, GrudgeError> {
     record.description = format!("{what}: {shape}");
     let named = match shape {
-        PartitionShape::Leader => context.leader(),
+        PartitionShape::Leader | PartitionShape::LeaderMinority => context.leader(),
         PartitionShape::Same => context.same_node().ok(),
         _ => None,
     };

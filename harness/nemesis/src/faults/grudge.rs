@@ -36,6 +36,9 @@ pub(super) enum PartitionShape {
     Bridge,
     /// The leader apart from the rest.
     Leader,
+    /// The leader and other nodes, as many as leave a majority, apart from the rest. Plans with an
+    /// interval lack it, so that their seeds keep their faults.
+    LeaderMinority,
     /// Every node alone: no quorum anywhere.
     Shattered,
     /// The node that the step before has hit, apart from the rest. Only steps have it.
@@ -109,6 +112,7 @@ impl PartitionShape {
                 _,
             ) => 2,
             (PartitionShape::Majority | PartitionShape::Bridge, _) => 3,
+            (PartitionShape::LeaderMinority, _) => 5,
             // Two of three nodes that see each other see the same majority.
             (PartitionShape::MajoritiesRing, Direction::Both) => 4,
             (PartitionShape::MajoritiesRing, Direction::Incoming | Direction::Outgoing) => 3,
@@ -125,6 +129,7 @@ impl fmt::Display for PartitionShape {
             PartitionShape::MajoritiesRing => "majorities-ring",
             PartitionShape::Bridge => "bridge",
             PartitionShape::Leader => "leader",
+            PartitionShape::LeaderMinority => "leader-minority",
             PartitionShape::Shattered => "shattered",
             PartitionShape::Same => "same",
         })
@@ -141,8 +146,8 @@ impl fmt::Display for Direction {
     }
 }
 
-/// Draws a grudge. The order of `nodes` does not matter. `named` is the node of the shapes `Leader` and
-/// `Same`.
+/// Draws a grudge. The order of `nodes` does not matter. `named` is the node of the shapes `Leader`,
+/// `LeaderMinority` and `Same`.
 pub(super) fn grudge(
     shape: PartitionShape,
     direction: Direction,
@@ -169,6 +174,14 @@ pub(super) fn grudge(
         PartitionShape::Leader | PartitionShape::Same => {
             let named = named.filter(|named| nodes.contains(named));
             split(&[named.ok_or(GrudgeError::NoLeader)?], None)
+        }
+        PartitionShape::LeaderMinority => {
+            let leader =
+                named.filter(|named| nodes.contains(named)).ok_or(GrudgeError::NoLeader)?;
+            let followers = Vec::from_iter(nodes.iter().copied().filter(|node| *node != leader));
+            let mut side = draw(&followers, (found - 1) / 2 - 1, rng);
+            side.push(leader);
+            split(&side, None)
         }
         PartitionShape::Majority => {
             let minority = rng.random_range(1..=(found - 1) / 2);

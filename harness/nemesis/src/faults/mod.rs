@@ -100,6 +100,7 @@ pub use loss::LOSS;
 pub use membership::MEMBERSHIP;
 pub use partial::PARTIAL;
 pub use partition::PARTITION;
+pub(crate) use partition::with_leader_in_minority;
 pub use pause::PAUSE;
 pub use pause_kill::PAUSE_KILL;
 pub use power_loss::POWER_LOSS;

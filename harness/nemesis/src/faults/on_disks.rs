@@ -274,8 +274,9 @@ impl ActiveOnDisks {
 /// earlier must find them free, because it shows the data that failed fsyncs have dropped.
 fn end_deadline(context: &FaultContext<'_>) -> Instant {
     let now = Instant::now();
-    let losses = context.plan.iter().filter(|planned| planned.kind.name == POWER_LOSS.name);
-    let starts = losses.map(|planned| context.began + planned.start).filter(|start| *start > now);
+    let losses = context.plan.iter().enumerate().filter(|(_, it)| it.kind.name == POWER_LOSS.name);
+    let due = losses.map(|(index, planned)| planned.start + context.sequence.pace_of_step(index));
+    let starts = due.map(|start| context.began + start).filter(|start| *start > now);
     starts.map(|start| start - HEAL_MARGIN).fold(now + END_PATIENCE, Instant::min)
 }
 

@@ -24,7 +24,7 @@ broadcast too; nftables replaces all pairs in one transaction (--fabric iptables
 nodes' namespaces; platform loopback: proxies that stall). Connections are not reset.
 Evidence: probes over every link, cut or not, after the injection and after the heal. The record \
 has the number of dropped packets.
-Shapes: one, halves, majority, majorities-ring, bridge, leader, shattered; each both ways, or one \
+Shapes: one, halves, majority, majorities-ring, bridge, leader, leader-minority, shattered; each both ways, or one \
 way as seen from the smaller side (incoming: it receives nothing; outgoing: its packets do not \
 arrive).
 Finds: two leaders at the same time, reads from the minority, writes that the minority \
@@ -45,6 +45,11 @@ struct Partition {
 
 fn variants(cluster: ClusterShape) -> Vec<Arc<dyn Fault>> {
     of_shapes(&PartitionShape::ALL, cluster)
+}
+
+/// The variants that only steps and paced plans have.
+pub(crate) fn with_leader_in_minority(cluster: ClusterShape) -> Vec<Arc<dyn Fault>> {
+    of_shapes(&[PartitionShape::LeaderMinority], cluster)
 }
 
 pub(super) fn on_same_node(cluster: ClusterShape) -> Vec<Arc<dyn Fault>> {
@@ -71,7 +76,7 @@ fn of_shapes(shapes: &[PartitionShape], cluster: ClusterShape) -> Vec<Arc<dyn Fa
 pub(super) fn leaves_quorum(shape: PartitionShape, nodes: usize) -> bool {
     match shape {
         PartitionShape::One | PartitionShape::Leader | PartitionShape::Same => nodes > 2,
-        PartitionShape::Majority | PartitionShape::Bridge => true,
+        PartitionShape::Majority | PartitionShape::LeaderMinority | PartitionShape::Bridge => true,
         // In a one-way ring of three nodes, no two nodes hear each other.
         PartitionShape::MajoritiesRing => nodes > 3,
         PartitionShape::Halves => nodes % 2 == 1,

@@ -20,10 +20,13 @@ use crate::fault::{ActiveFault, ClusterShape, Fault, FaultKind};
 use crate::footprint::Footprint;
 use crate::record::FaultRecord;
 
-/// The variants that a step can name: those of random plans, and damage to running nodes. Random
-/// plans leave the latter out, so that the seed of a stored run or scenario keeps its faults.
+/// The variants that a step can name: those of random plans, and later additions. Plans with
+/// an interval leave the latter out, so that the seed of a stored run or scenario keeps its faults.
 pub fn step_variants(kind: &FaultKind, cluster: ClusterShape) -> Vec<Arc<dyn Fault>> {
     let mut variants = (kind.variants)(cluster);
+    if *kind == super::PARTITION {
+        variants.extend(super::with_leader_in_minority(cluster));
+    }
     if *kind == CORRUPT_FILE {
         for selector in [Selector::One, Selector::Leader, Selector::Minority] {
             variants.push(Arc::new(RunningDamage { selector, name: "flip-running", bits: 1 }));

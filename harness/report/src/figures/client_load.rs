@@ -1,7 +1,7 @@
-//! A client has one open operation, so with few clients operations queue in the harness, even before
+//! A client has a limit on its open operations, so with few clients operations queue in the harness, even before
 //! a healthy system that could serve them side by side.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use super::phases::Situation;
 use super::{DueOperation, LoadRecord, Outcome, Pacing};
@@ -23,12 +23,28 @@ pub(super) fn assess(
     }
     let middle = answers.len() / 2;
     let usual = *answers.select_nth_unstable(middle).1;
-    let mut free_from: BTreeMap<usize, u64> = BTreeMap::new();
-    for operation in operations.iter_mut().filter(|it| it.outcome != Outcome::Dropped) {
-        let free = free_from.entry(operation.client).or_default();
-        operation.queued = free.saturating_sub(operation.due);
-        *free = operation.due + operation.queued + usual.min(operation.end - operation.sent);
+    // A client with spares has a queue for its reads and another for its writes.
+    let mut free_from: BTreeMap<(usize, Option<bool>), VecDeque<u64>> = BTreeMap::new();
+    let mut busy: BTreeMap<Option<bool>, f64> = BTreeMap::new();
+    for operation in operations {
+        let spares = load.spares_of(operation.client, operation.is_write);
+        let class = spares.map(|_| operation.is_write);
+        let slots = spares.unwrap_or(1);
+        *busy.entry(class).or_default() += usual as f64 * operation.count as f64 / slots as f64;
+        if operation.outcome == Outcome::Dropped {
+            continue;
+        }
+        let free = free_from.entry((operation.client, class)).or_default();
+        let first_free = if free.len() < slots { None } else { free.pop_front() };
+        operation.queued = first_free.unwrap_or_default().saturating_sub(operation.due);
+        free.push_back(
+            operation.due + operation.queued + usual.min(operation.end - operation.sent),
+        );
     }
-    let due: u64 = operations.iter().map(|operation| operation.count).sum();
-    usual as f64 * due as f64 / (load.end as f64 * load.clients as f64)
+    let with_spares = load.spares.iter().flatten().count();
+    let share = |(class, time): (Option<bool>, f64)| {
+        let clients = class.map_or(load.clients.saturating_sub(with_spares), |_| with_spares);
+        time / (load.end as f64 * clients.max(1) as f64)
+    };
+    busy.into_iter().map(share).fold(0.0, f64::max)
 }

@@ -5,20 +5,19 @@ use std::ops::Range;
 
 use record::refusal;
 use serde::{Deserialize, Serialize};
-use workloads::generator::only_reads;
 use workloads::generator::revisions::NO_OLD_REVISIONS;
+use workloads::history::effect::Effect;
 use workloads::history::{Event, EventKind};
 
+use super::load_record::overlap;
 use super::{LoadRecord, Recording};
 use crate::combined::PARTS;
+use crate::effects::RunEffects;
 use crate::operations::{TimedOperation, pair};
 use crate::results::RunInfo;
 
 /// Most entries for dropped operations. Beyond that, one entry stands for several operations.
 const DROPPED_ENTRIES_MAX: u64 = 200_000;
-/// Further functions that change nothing: the usual names in custom workloads, and `status` of the
-/// workload `revisions`.
-const OTHER_READS: [&str; 4] = ["get", "peek", "size", "status"];
 
 /// The end of an operation, as its client saw it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -66,9 +65,15 @@ pub struct DueOperation<'a> {
     /// The name of its workload, in a run with several.
     pub(crate) workload: Option<&'a str>,
     pub(crate) is_write: bool,
+    /// Whether the effect of its function is unknown. It then counts as a write.
+    pub(super) is_unfamiliar: bool,
     pub(crate) node: Option<&'a str>,
     pub(crate) error: Option<&'a str>,
     pub(super) client: usize,
+    /// Whether it may have waited for another operation of its client.
+    pub(super) may_have_waited: bool,
+    /// The part of the time before `sent` in which its client was starting.
+    pub(super) start_of_client: u64,
     /// Whether it counts as refused although its client did not say so.
     pub(super) is_presumed: bool,
     /// Its position in `Measurement::situations`.
@@ -89,8 +94,13 @@ pub(super) struct Due<'a> {
     pub(super) left_out: u64,
 }
 
-pub(super) fn operations<'a>(recording: Recording<'a>, load: &LoadRecord) -> Due<'a> {
-    let mut operations = with_unsent(&sent(recording, load), load);
+/// `reads` are unfamiliar functions that count as reads.
+pub(super) fn operations<'a>(
+    recording: Recording<'a>,
+    load: &LoadRecord,
+    reads: &[&str],
+) -> Due<'a> {
+    let mut operations = with_unsent(&sent(recording, load, reads), load);
     // Nothing is due from a client that the harness has stopped on purpose.
     let pauses = client_pauses(recording);
     operations.retain(|operation| {
@@ -105,9 +115,10 @@ pub(super) fn operations<'a>(recording: Recording<'a>, load: &LoadRecord) -> Due
         !is_stalled
     });
     operations.sort_by_key(|operation| operation.due);
+    remove_starts_of_clients(&mut operations, load);
     // Without the number of clients, the operation that another waited for is not known.
     if load.clients > 0 {
-        remove_late_starts(&mut operations);
+        remove_late_starts(&mut operations, load);
     }
     Due { operations, left_out }
 }
@@ -128,7 +139,9 @@ fn client_pauses(recording: Recording<'_>) -> BTreeMap<usize, Vec<Range<u64>>> {
     pauses
 }
 
-fn sent<'a>(recording: Recording<'a>, load: &LoadRecord) -> Vec<DueOperation<'a>> {
+fn sent<'a>(recording: Recording<'a>, load: &LoadRecord, reads: &[&str]) -> Vec<DueOperation<'a>> {
+    let effects = RunEffects::of_run(recording.run);
+    let held = BTreeSet::from_iter(&load.held);
     let workloads = workloads_of_clients(recording.run);
     let clients = load.clients.max(workloads.len());
     let presumed = presumed_refusals(recording);
@@ -141,6 +154,9 @@ fn sent<'a>(recording: Recording<'a>, load: &LoadRecord) -> Vec<DueOperation<'a>
         let is_presumed = operation.outcome() == EventKind::Fail && presumed.contains(reason);
         let due = operation.start().min(*sent);
         let end = operation.end().unwrap_or(recording.facts.end).max(*sent);
+        let workload = workloads.get(client).copied();
+        let effect = effects.of(workload.unwrap_or(&recording.run.workload)).of(f, value);
+        let is_write = effect.map_or(!reads.contains(&f.as_str()), |it| it != Effect::Read);
         DueOperation {
             due,
             end,
@@ -155,8 +171,11 @@ fn sent<'a>(recording: Recording<'a>, load: &LoadRecord) -> Vec<DueOperation<'a>
             queued: 0,
             sent: *sent,
             f,
-            workload: workloads.get(client).copied(),
-            is_write: !only_reads(f, value) && !OTHER_READS.contains(&f.as_str()),
+            workload,
+            is_write,
+            is_unfamiliar: effect.is_none(),
+            may_have_waited: load.spares_of(client, is_write).is_none() || held.contains(&due),
+            start_of_client: 0,
             node: operation.node(),
             error,
             client,
@@ -211,17 +230,18 @@ pub(super) fn without_numbers(error: &str) -> String {
 /// Names the operations that were due but never generated. They repeat, for each client, the
 /// functions that the workload gave that client.
 struct Mix<'s, 'a> {
-    of_clients: BTreeMap<usize, VecDeque<&'s DueOperation<'a>>>,
+    of_clients: BTreeMap<(usize, Option<bool>), VecDeque<&'s DueOperation<'a>>>,
 }
 
 impl<'a> Mix<'_, 'a> {
-    /// This operation with the next function of its client.
-    fn rename(&mut self, operation: &DueOperation<'a>) -> DueOperation<'a> {
-        let Some(mix) = self.of_clients.get_mut(&operation.client) else {
-            return operation.clone();
+    /// This operation with the next function of its client. `is_write` is none if that is not known.
+    fn rename(&mut self, operation: &DueOperation<'a>, is_write: Option<bool>) -> DueOperation<'a> {
+        let Some(mix) = self.of_clients.get_mut(&(operation.client, is_write)) else {
+            return DueOperation { is_write: is_write.unwrap_or(operation.is_write), ..*operation };
         };
         mix.rotate_left(1);
-        DueOperation { f: mix[0].f, is_write: mix[0].is_write, ..*operation }
+        let DueOperation { f, is_write, is_unfamiliar, .. } = *mix[0];
+        DueOperation { f, is_write, is_unfamiliar, ..*operation }
     }
 }
 
@@ -231,22 +251,31 @@ fn with_unsent<'a>(sent: &[DueOperation<'a>], load: &LoadRecord) -> Vec<DueOpera
     let first_reads = BTreeSet::from_iter(&load.first_reads);
     let mut mix = Mix { of_clients: BTreeMap::new() };
     for generated in sent.iter().filter(|operation| !first_reads.contains(&operation.due)) {
-        mix.of_clients.entry(generated.client).or_default().push_back(generated);
+        for is_write in [None, Some(generated.is_write)] {
+            mix.of_clients.entry((generated.client, is_write)).or_default().push_back(generated);
+        }
     }
     let mut all = Vec::from_iter(sent.iter().map(|operation| {
         let is_replaced = !operation.outcome.is_served() && first_reads.contains(&operation.due);
-        if is_replaced { mix.rename(operation) } else { operation.clone() }
+        if is_replaced { mix.rename(operation, None) } else { operation.clone() }
     }));
-    all.extend(dropped(sent, load).iter().map(|operation| mix.rename(operation)));
+    all.extend(
+        dropped(sent, load).iter().map(|(operation, is_write)| mix.rename(operation, *is_write)),
+    );
     all
 }
 
-/// Each dropped operation, with the function and the node of the operation that it waited for.
-fn dropped<'a>(sent: &[DueOperation<'a>], load: &LoadRecord) -> Vec<DueOperation<'a>> {
+/// Each dropped operation, with the function and the node of the operation that it waited for, and
+/// whether it is known to be a write.
+fn dropped<'a>(
+    sent: &[DueOperation<'a>],
+    load: &LoadRecord,
+) -> Vec<(DueOperation<'a>, Option<bool>)> {
     let mut clients: BTreeMap<usize, Vec<&DueOperation<'a>>> = BTreeMap::new();
     for operation in sent {
         clients.entry(operation.client).or_default().push(operation);
     }
+    clients.values_mut().for_each(|sent| sent.sort_by_key(|operation| operation.due));
     let total = load.dropped.iter().map(|backlog| backlog.count).fold(0, u64::saturating_add);
     let step = total.div_ceil(DROPPED_ENTRIES_MAX).max(1);
     let mut dropped = Vec::new();
@@ -256,7 +285,7 @@ fn dropped<'a>(sent: &[DueOperation<'a>], load: &LoadRecord) -> Vec<DueOperation
         let gap = backlog.due.end.saturating_sub(backlog.due.start) as f64 / backlog.count as f64;
         for position in (0..backlog.count).step_by(step as usize) {
             let due = backlog.due.start + (position as f64 * gap) as u64;
-            dropped.push(DueOperation {
+            let operation = DueOperation {
                 due,
                 sent: due,
                 end: due,
@@ -265,20 +294,46 @@ fn dropped<'a>(sent: &[DueOperation<'a>], load: &LoadRecord) -> Vec<DueOperation
                 count: step.min(backlog.count - position),
                 error: None,
                 is_presumed: false,
+                may_have_waited: true,
                 ..*sent[before.saturating_sub(1)]
-            });
+            };
+            dropped.push((operation, backlog.is_write));
         }
     }
     dropped
 }
 
+/// The start of a client is no delay of the system. An operation that was dropped meanwhile counts only if
+/// the node did not serve the client's next operation either.
+fn remove_starts_of_clients(operations: &mut Vec<DueOperation<'_>>, load: &LoadRecord) {
+    let starts = load.starts_by_client();
+    let mut is_next_served: BTreeMap<usize, bool> = BTreeMap::new();
+    for operation in operations.iter_mut().rev() {
+        let DueOperation { client, due, sent, outcome, .. } = *operation;
+        let Some(starts) = starts.get(&client) else { continue };
+        if outcome != Outcome::Dropped {
+            is_next_served.insert(client, outcome.is_served());
+            operation.start_of_client = overlap(starts, due..sent);
+            operation.waited -= operation.start_of_client;
+        } else if overlap(starts, due..due + 1) > 0 && is_next_served.get(&client) != Some(&false) {
+            operation.count = 0;
+        }
+    }
+    operations.retain(|operation| operation.count > 0);
+}
+
 /// Gives each operation the latency that it has under a punctual harness, which sends it as soon as
 /// it is due and its client is free. The real harness is later, by a tick of its timer at least.
-fn remove_late_starts(operations: &mut [DueOperation<'_>]) {
+fn remove_late_starts(operations: &mut [DueOperation<'_>], load: &LoadRecord) {
     let mut free_from: BTreeMap<usize, u64> = BTreeMap::new();
     for operation in operations.iter_mut().filter(|it| it.outcome != Outcome::Dropped) {
-        let free = free_from.entry(operation.client).or_default();
-        *free = operation.due.max(*free) + (operation.end - operation.sent);
-        operation.waited = operation.waited.min(*free - operation.due);
+        let answer = operation.end - operation.sent;
+        if load.spares_of(operation.client, operation.is_write).is_none() {
+            let free = free_from.entry(operation.client).or_default();
+            *free = operation.due.max(*free) + answer;
+            operation.waited = operation.waited.min(*free - operation.due);
+        } else if !operation.may_have_waited {
+            operation.waited = answer;
+        }
     }
 }

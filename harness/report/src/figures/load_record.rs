@@ -1,5 +1,6 @@
 //! `load.json`: the facts about the load that a history lacks.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
 
@@ -35,12 +36,15 @@ pub struct Backlog {
     pub due: Range<u64>,
     /// Their number.
     pub count: u64,
+    /// Whether they were writes; none if they were never generated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub is_write: Option<bool>,
 }
 
 impl Backlog {
     /// A backlog with these fields.
     pub fn new(client: usize, due: Range<u64>, count: u64) -> Backlog {
-        Backlog { client, due, count }
+        Backlog { client, due, count, is_write: None }
     }
 }
 
@@ -62,6 +66,19 @@ pub struct LoadRecord {
     /// The starts of the operations that a recovery between episodes added to the load, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub added: Vec<u64>,
+    /// For each client with spares, the numbers of reads and of writes that it sends side by side. Empty
+    /// if no client has spares.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub spares: Vec<Option<[usize; 2]>>,
+    /// The due times of the operations that a client with spares could not send at once.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub held: Vec<u64>,
+    /// The times in which a client was starting during the load, each with the number of that client.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub starts: Vec<(usize, Range<u64>)>,
+    /// The clients that move to a new leader as soon as it is known.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub following: Vec<usize>,
     /// The times in which the harness itself did not run although it had work, in order.
     pub stalls: Vec<Range<u64>>,
     /// The time at which each episode was due; empty without `--episodes`.
@@ -100,10 +117,33 @@ impl LoadRecord {
 
     /// The part of `span` in which the harness was stalled.
     pub(super) fn stalled(&self, span: Range<u64>) -> u64 {
-        let first = self.stalls.partition_point(|stall| stall.end <= span.start);
-        let within = self.stalls[first..].iter().take_while(|stall| stall.start < span.end);
-        within
-            .map(|stall| stall.end.min(span.end).saturating_sub(stall.start.max(span.start)))
-            .sum()
+        overlap(&self.stalls, span)
     }
+
+    /// The number of reads or writes that a client sends side by side; none if it has no spares.
+    pub(super) fn spares_of(&self, client: usize, is_write: bool) -> Option<usize> {
+        self.spares
+            .get(client)
+            .copied()
+            .flatten()
+            .map(|counts| counts[usize::from(is_write)].max(1))
+    }
+
+    /// The times in which each client was starting, in order.
+    pub(super) fn starts_by_client(&self) -> BTreeMap<usize, Vec<Range<u64>>> {
+        let mut by_client: BTreeMap<usize, Vec<Range<u64>>> = BTreeMap::new();
+        for (client, span) in &self.starts {
+            let spans = by_client.entry(*client).or_default();
+            let start = spans.last().map_or(span.start, |last| last.end.max(span.start));
+            spans.push(start..span.end.max(start));
+        }
+        by_client
+    }
+}
+
+/// The part of `span` that lies in `spans`, which are in order.
+pub(super) fn overlap(spans: &[Range<u64>], span: Range<u64>) -> u64 {
+    let first = spans.partition_point(|it| it.end <= span.start);
+    let within = spans[first..].iter().take_while(|it| it.start < span.end);
+    within.map(|it| it.end.min(span.end).saturating_sub(it.start.max(span.start))).sum()
 }

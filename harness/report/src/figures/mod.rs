@@ -1,7 +1,8 @@
 //! The one definition of latency, availability, failover and recovery. Pure.
 //!
 //! ```text
-//! history + load record ──> due ──> DueOperation ─┬─> outages   failover and recovery of each fault
+//! history + load record ──> due ──> DueOperation ─┬─> outages   each fault: majority, gaps, recovery, level
+//!                                                 ├─> asked     changes of leader, operations at old leaders
 //!                                                 ├─> phases    quiet, under a fault, recovering
 //!                                                 └─> rows      percentiles and availability
 //!                                   Measurement ──> limits, interval_log, and every renderer
@@ -17,11 +18,15 @@
 //!
 //! `docs/reference/figures.md` has the definitions for users. Times are nanoseconds.
 
+mod asked;
 mod client_load;
 mod due;
+mod gaps;
 pub(crate) mod interval_log;
+mod level;
 mod limits;
 mod load_record;
+mod majority;
 mod notes;
 mod outages;
 mod percentile;
@@ -38,7 +43,10 @@ use record::FaultRecord;
 use serde::{Deserialize, Serialize};
 use workloads::history::Event;
 
+pub use self::asked::{Asked, Sent};
 pub use self::due::{DueOperation, Outcome};
+#[doc(hidden)]
+pub use self::level::Shortfall;
 pub use self::limits::Limit;
 pub use self::load_record::{Backlog, LoadRecord, Pacing};
 pub(crate) use self::outages::leader_of;
@@ -62,6 +70,9 @@ pub struct Figures {
     pub faults: Vec<FaultFigures>,
     /// The longest time without a successful write in the whole run.
     pub write_outage: Option<Outage>,
+    /// The situations that the run put the system in; none if an earlier release made the figures.
+    #[serde(default)]
+    pub asked: Option<Asked>,
     /// The operations that did not end in `ok`, by reason; the commonest reason comes first.
     pub errors: Vec<ErrorCount>,
     /// Sentences about what limits these figures, such as a harness that could not keep up.
@@ -72,6 +83,13 @@ impl Figures {
     /// The row of a scope, if operations were due in it.
     pub fn row(&self, scope: &Scope) -> Option<&Row> {
         self.rows.iter().find(|row| row.scope == *scope)
+    }
+
+    /// The row of the clients that could be served, in the whole run; none if no fault left a healthy
+    /// majority.
+    pub fn at_majority(&self, operations: Operations) -> Option<&Row> {
+        self.faults.iter().find(|fault| !fault.has_no_majority)?;
+        self.row(&Scope { phase: Phase::All, clients: ClientGroup::Majority, operations })
     }
 
     /// The longest failover of any fault.
@@ -94,6 +112,7 @@ pub struct Measurement<'a> {
     pub operations: Vec<DueOperation<'a>>,
     /// Indexed by `DueOperation::situation`.
     situations: Vec<Situation>,
+    recording: Recording<'a>,
     pub(crate) load: LoadRecord,
     /// The share of their time for which usual answers keep the clients busy.
     client_load: f64,
@@ -129,25 +148,34 @@ impl<'a> Measurement<'a> {
 
     /// `load` is none for a run that did not record its load.
     pub(crate) fn new(recording: Recording<'a>, load: Option<LoadRecord>) -> Measurement<'a> {
-        let is_recorded = load.is_some();
         let load = load.unwrap_or_else(|| LoadRecord::assumed(recording));
-        let due::Due { mut operations, left_out } = due::operations(recording, &load);
+        Measurement::with_reads(recording, load, &[])
+    }
+
+    /// `reads` are unfamiliar functions that count as reads.
+    fn with_reads(recording: Recording<'a>, load: LoadRecord, reads: &[&str]) -> Measurement<'a> {
+        let due::Due { mut operations, left_out } = due::operations(recording, &load, reads);
         let faults = outages::of_faults(recording, &load, &operations);
         let write_outage = outages::of_run(&load, &operations);
+        let asked = Asked::new(&operations, &faults, &recording.facts.roles);
         // The operations of a recovery crowd around its end, so they would distort every share.
         operations.retain(|operation| load.added.binary_search(&operation.due).is_err());
-        let situations = phases::assign(&mut operations, &faults, recording.faults);
-        let dropped_sometime = if is_recorded { 0 } else { recording.facts.shed_starts };
+        let situations = phases::assign(&mut operations, &faults, recording.faults, &load);
+        let dropped_sometime = if load.clients > 0 { 0 } else { recording.facts.shed_starts };
+        let mut rows = rows::rows(&operations, &situations, dropped_sometime);
+        rows.retain(|row| row.scope.clients != ClientGroup::Majority || !faults.is_empty());
         let figures = Figures {
             load_end: load.end,
-            rows: rows::rows(&operations, &situations, dropped_sometime),
+            rows,
+            asked: Some(asked),
             write_outage,
             errors: rows::errors(&operations),
             faults,
             notes: Vec::new(),
         };
         let client_load = client_load::assess(&mut operations, &situations, &load);
-        let mut measurement = Measurement { figures, operations, situations, load, client_load };
+        let mut measurement =
+            Measurement { figures, operations, situations, recording, load, client_load };
         measurement.figures.notes = notes::notes(&measurement, left_out, dropped_sometime);
         measurement
     }
@@ -160,4 +188,18 @@ impl<'a> Measurement<'a> {
             .iter()
             .filter(move |operation| fits[operation.situation] && operations.include(operation))
     }
+}
+
+/// The service that is still below its level at the end of a history, although all faults are healed.
+#[doc(hidden)]
+pub fn shortfall(events: &[Event], faults: &[FaultRecord], load: LoadRecord) -> Option<Shortfall> {
+    let heal = faults.iter().filter_map(|fault| fault.healed_time).max()?;
+    let run = crate::fixtures::run(&[]);
+    let facts = RunFacts { end: events.last()?.time, ..RunFacts::default() };
+    let recording = Recording::new(&run, &facts, events, faults);
+    let load = LoadRecord { end: u64::MAX, ..load };
+    let operations = due::operations(recording, &load, &[]).operations;
+    let timeline = outages::Timeline::new(&load, &operations);
+    recovery::Recoveries::new(recording, &load, &timeline, outages::first_start(faults))
+        .shortfall(heal)
 }

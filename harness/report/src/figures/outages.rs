@@ -1,16 +1,22 @@
-//! The figures of single faults, and the times without a successful write.
+//! The figures of single faults.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 
-use record::NodeId;
+use record::{FaultRecord, NodeId};
 use serde::{Deserialize, Serialize};
 
+use super::gaps::Writes;
+use super::majority::{Influence, Majority};
 use super::recovery::Recoveries;
-use super::{DueOperation, LoadRecord, Outcome, Pacing, Recording};
+use super::{DueOperation, LoadRecord, Pacing, Recording};
 use crate::numbers::FaultWindow;
 use crate::results::RoleSample;
 use crate::{measure, words};
+
+/// A fault that begins so soon after a heal gives the system no time to recover.
+pub(super) const FOLLOWS_AT_ONCE: u64 = 500_000_000;
 
 /// A time for which clients lacked some service. Operations only sample the state of the system, so
 /// the true time lies between two bounds.
@@ -76,15 +82,27 @@ pub struct FaultFigures {
     pub end: u64,
     /// The number of its episode, from 1; none without `--episodes`.
     pub episode: Option<usize>,
-    /// The longest time without a successful write, from its start until the system had recovered.
-    /// None if no write was due.
+    /// Whether it left no healthy majority, alone or together with other faults.
+    #[serde(default)]
+    pub has_no_majority: bool,
+    /// The longest time in which the healthy majority served no write, from its start until the system
+    /// had recovered. None if no write was due, or no node could take over.
     pub failover: Option<Outage>,
+    /// Whether no writes were served when its heal began. `failover` is then only a lower bound.
+    #[serde(default)]
+    pub ended_by_heal: bool,
+    /// The longest time without a successful write on any node, in the same time as `failover`.
+    #[serde(default)]
+    pub write_outage: Option<Outage>,
+    /// The same from its heal on, for a fault without `failover`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub write_outage_after_heal: Option<Outage>,
     /// The leader at its start, where roles are known.
     pub leader: Option<NodeId>,
     /// The change of leader in the same time as `failover`.
     pub leader_change: Option<LeaderChange>,
-    /// The time from its heal until the system served again. None if it was never healed, or if
-    /// another fault was still active: then the recovery belongs to that fault.
+    /// The time from its heal until service was back at its level. None if it was never healed, or if
+    /// another fault was still active or followed at once: then the recovery belongs to that fault.
     pub recovery: Option<Outage>,
 }
 
@@ -96,10 +114,14 @@ pub(super) struct Timeline<'s, 'a> {
 
 impl<'s, 'a> Timeline<'s, 'a> {
     /// The operations that show whether nodes serve.
-    fn new(load: &LoadRecord, operations: &'s [DueOperation<'a>]) -> Timeline<'s, 'a> {
+    pub(super) fn new(load: &LoadRecord, operations: &'s [DueOperation<'a>]) -> Timeline<'s, 'a> {
         let operations = if load.pacing == Pacing::Commands { &[] } else { operations };
         let longest = operations.iter().map(|operation| operation.end - operation.due).max();
         Timeline { operations, longest: longest.unwrap_or_default() }
+    }
+
+    pub(super) fn all(&self) -> &'s [DueOperation<'a>] {
+        self.operations
     }
 
     /// The operations that were waiting or open at some moment of the span, by due time.
@@ -119,22 +141,52 @@ pub(super) fn of_faults(
     operations: &[DueOperation<'_>],
 ) -> Vec<FaultFigures> {
     let windows = measure::fault_windows(recording.faults, recording.facts.end);
+    let installed = recording.faults.iter().filter(|it| it.installed_time.is_some());
+    let records = BTreeMap::from_iter(installed.map(|it| (it.index, it)));
     let timeline = Timeline::new(load, operations);
-    let first_start = windows.first().map_or(0, |first| first.start);
-    let recoveries = Recoveries::new(recording, load, &timeline, first_start);
+    let recoveries = Recoveries::new(recording, load, &timeline, first_start(recording.faults));
     let roles = &recording.facts.roles;
-    let figures = |window: &FaultWindow| {
-        let record = recording.faults.iter().find(|record| record.index == window.index);
-        let mut outlasting = windows.iter().filter(|other| other.end > window.end);
-        let is_alone = outlasting.clone().all(|other| other.start > window.end);
-        let next_start = outlasting.find(|other| other.start > window.end).map(|next| next.start);
-        let is_healed = record.is_some_and(|record| record.healed_time.is_some());
-        let recovery = (is_healed && is_alone).then(|| recoveries.after(window.end, next_start));
+    let next_after = |window: &FaultWindow| {
+        let next = windows.iter().find(|other| other.start > window.end)?;
+        records[&next.index].install_began().map(|began| began.max(window.end))
+    };
+    let influence = |window: &FaultWindow| {
+        let record = records[&window.index];
+        let is_alone = windows.iter().all(|it| it.end <= window.end || it.start > window.end);
+        let next_start = next_after(window);
+        let recovery = (record.healed_time.is_some() && is_alone)
+            .then(|| recoveries.after(window.end, next_start));
+        let until = recovery.map_or(window.end, |it| it.end().or(next_start).unwrap_or(u64::MAX));
+        // Faults that follow each other at once have one recovery.
+        let is_followed = next_start.is_some_and(|next| next < window.end + FOLLOWS_AT_ONCE);
+        let recovery = recovery.filter(|recovery| !(is_followed && recovery.is_lower_bound()));
+        let from = record.install_began().unwrap_or(window.start);
+        (Influence { record, span: from..until }, recovery)
+    };
+    let (influences, recovery_of): (Vec<_>, Vec<_>) = windows.iter().map(influence).unzip();
+    let figures = |(position, window): (usize, &FaultWindow)| {
+        let Influence { record, span } = &influences[position];
+        let cut = next_after(window).unwrap_or(u64::MAX).min(load.end);
+        let recovered = span.end.min(cut.max(window.end));
+        let all = Writes { timeline: &timeline, load, counts: &|_| true };
+        let write_outage = all.longest_gap(window.start..recovered, cut);
 
-        let cut = next_start.unwrap_or(u64::MAX).min(load.end);
-        let recovered = recovery.map_or(window.end, |recovery| recovery.end().unwrap_or(cut));
-        let failover = longest_gap(&timeline, load, window.start..recovered, cut);
-        let settled = failover.and_then(|gap| gap.end()).unwrap_or_default().max(recovered);
+        let majority = Majority::during(span.start..window.end, &influences, recording.run);
+        // Where every node takes writes, those of a cut-off node say nothing about the majority.
+        let is_of_majority = |it: &DueOperation<'_>| {
+            !majority.has_lost(it.node) || !recoveries.every_node_writes(it)
+        };
+        let of_majority = Writes { counts: &is_of_majority, ..all };
+        let heal = record.parameters[record::HEAL_BEGAN].as_u64().unwrap_or(window.end);
+        let active = window.start..heal.clamp(window.start, window.end);
+        let gap = of_majority.longest_gap(window.start..recovered, cut);
+        let writes = if gap.is_some() { &of_majority } else { &all };
+        let ended_by_heal = record.healed_time.is_some() && writes.are_down_at_end(active);
+        let failover = gap.or(write_outage).filter(|_| majority.can_fail_over(!ended_by_heal));
+        let failover =
+            failover.map(|it| Outage { at_most: it.at_most.filter(|_| !ended_by_heal), ..it });
+
+        let settled = write_outage.and_then(|gap| gap.end()).unwrap_or_default().max(recovered);
         let before = &roles[..roles.partition_point(|sample| sample.time <= window.start)];
         let leader = before.iter().rev().find_map(leader_of);
         let begun_episodes = load.episodes.partition_point(|start| *start <= window.start);
@@ -142,86 +194,36 @@ pub(super) fn of_faults(
             index: window.index,
             kind: window.kind.clone(),
             description: window.description.clone(),
-            targets: record.map(|record| record.targets.clone()).unwrap_or_default(),
+            targets: record.targets.clone(),
             start: window.start,
             end: window.end,
             episode: (begun_episodes > 0).then_some(begun_episodes),
+            has_no_majority: !majority.is_left,
             failover,
+            ended_by_heal,
+            write_outage,
+            write_outage_after_heal: recovery_of[position].and_then(|recovery| {
+                all.longest_gap(recovery.start..recovered, cut).filter(|_| failover.is_none())
+            }),
             leader,
             leader_change: leader.and_then(|from| {
                 leader_change(&roles[before.len()..], from, window.start..settled)
             }),
-            recovery,
+            recovery: recovery_of[position],
         }
     };
-    windows.iter().map(figures).collect()
+    windows.iter().enumerate().map(figures).collect()
+}
+
+/// The time from which the first fault was being installed.
+pub(super) fn first_start(faults: &[FaultRecord]) -> u64 {
+    faults.iter().filter_map(FaultRecord::install_began).min().unwrap_or_default()
 }
 
 /// The longest time without a successful write during the whole load.
 pub(super) fn of_run(load: &LoadRecord, operations: &[DueOperation<'_>]) -> Option<Outage> {
-    longest_gap(&Timeline::new(load, operations), load, 0..load.end, load.end)
-}
-
-/// The longest time without a successful write that begins within `starts`. It is cut short at `cut`.
-fn longest_gap(
-    timeline: &Timeline<'_, '_>,
-    load: &LoadRecord,
-    starts: Range<u64>,
-    cut: u64,
-) -> Option<Outage> {
-    let writes = timeline.during(starts.start..cut).filter(|operation| operation.is_write);
-    writes.clone().next().filter(|_| starts.start < cut)?;
-    let successes = writes.clone().filter(|write| write.outcome == Outcome::Ok && write.end < cut);
-    let mut ends = Vec::from_iter(successes.map(|write| write.end));
-    ends.sort_unstable();
-    // A correct "no" is no success, and no sign of an outage either.
-    let mut attempts = writes.filter(|write| write.outcome != Outcome::Refused).peekable();
-    let mut open: Vec<&DueOperation<'_>> = Vec::new();
-    let mut longest: Option<Outage> = None;
-    let mut start = starts.start;
-    for end in ends.into_iter().chain([cut]) {
-        open.extend(std::iter::from_fn(|| attempts.next_if(|write| write.due < end)));
-        let gap = gap(load, start..end, &open);
-        // The last gap is an outage with an unknown end only if a write was in trouble.
-        let is_cut_short = end == cut && (longest.is_none() || gap.at_least > 0);
-        longest = Some(match longest {
-            Some(longest) if longest.time >= gap.time => {
-                Outage { at_least: longest.at_least.max(gap.at_least), ..longest }
-            }
-            _ => Outage {
-                at_least: gap.at_least.max(longest.map_or(0, |longest| longest.at_least)),
-                at_most: gap.at_most.filter(|_| !is_cut_short),
-                ..gap
-            },
-        });
-        open.retain(|write| write.end > end);
-        start = end;
-        if start >= starts.end {
-            break;
-        }
-    }
-    longest
-}
-
-/// The outage in a span without a successful write. `attempts` are the writes that were waiting or
-/// open in it, by due time.
-fn gap(load: &LoadRecord, span: Range<u64>, attempts: &[&DueOperation<'_>]) -> Outage {
-    let within = |time: u64| time.clamp(span.start, span.end);
-    let failures = || attempts.iter().filter(|write| write.outcome != Outcome::Ok);
-    let first_attempt = attempts.first().map_or(span.end, |write| within(write.due));
-    let failed_until = failures().map(|write| within(write.end)).max().unwrap_or(first_attempt);
-    let success = attempts.iter().find(|write| write.outcome == Outcome::Ok);
-    let awaited_from = success.map_or(span.end, |write| within(write.due)).max(failed_until);
-    // A stall of the harness can only have delayed the news that the outage was over.
-    let last_failure = failures().next_back().map_or(span.start, |write| within(write.due));
-    let stalled = load.stalled(last_failure..span.end);
-    let length = span.end - span.start;
-    Outage {
-        start: span.start,
-        time: length.saturating_sub(stalled),
-        at_least: (failed_until - first_attempt + span.end - awaited_from).saturating_sub(stalled),
-        at_most: Some(length),
-    }
+    let timeline = &Timeline::new(load, operations);
+    Writes { timeline, load, counts: &|_| true }.longest_gap(0..load.end, load.end)
 }
 
 /// The node that leads in the highest term. None if several do, as in a system without a leader.

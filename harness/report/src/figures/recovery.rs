@@ -1,4 +1,4 @@
-//! The time from a heal until the system serves again.
+//! The time from a heal until service is back at its level, and stays there.
 //!
 //! The evidence is in the operations of the load and in the samples of roles. If the load ends
 //! first, the probes at the end of the run give the rest.
@@ -8,6 +8,7 @@ use std::ops::Range;
 
 use record::NodeId;
 
+use super::level::{Dips, Levels, Shortfall};
 use super::outages::Timeline;
 use super::{DueOperation, LoadRecord, Outage, Outcome, Recording};
 use crate::results::RoleSample;
@@ -17,18 +18,40 @@ pub(super) struct Recoveries<'s, 'a> {
     recording: Recording<'s>,
     load: &'s LoadRecord,
     timeline: &'s Timeline<'s, 'a>,
-    every_node_reads: bool,
-    every_node_writes: bool,
+    /// The classes that every node served before the first fault.
+    everywhere: BTreeSet<Class<'a>>,
+    /// The unfamiliar functions that the system never served, so that they cannot return.
+    never_served: BTreeSet<Class<'a>>,
+    levels: Levels<'a>,
     /// The nodes that must each serve again; empty if any node will do.
     serving: BTreeSet<&'a str>,
     /// The nodes that told their role before the first fault.
     reporting: BTreeSet<NodeId>,
 }
 
-/// Reads or writes, on one node or on any node.
+/// The operations of which any will do to show that they are served.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Class<'a> {
+    Read,
+    Write,
+    /// A function with an unknown effect can stand for no other.
+    Unfamiliar(&'a str),
+}
+
+impl<'a> Class<'a> {
+    fn of(operation: &DueOperation<'a>) -> Class<'a> {
+        match operation {
+            DueOperation { is_unfamiliar: true, f, .. } => Class::Unfamiliar(f),
+            DueOperation { is_write: true, .. } => Class::Write,
+            _ => Class::Read,
+        }
+    }
+}
+
+/// A class of operations, on one node or on any node.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Service<'a> {
-    is_write: bool,
+    class: Class<'a>,
     node: Option<&'a str>,
 }
 
@@ -50,23 +73,44 @@ impl<'s, 'a> Recoveries<'s, 'a> {
     ) -> Recoveries<'s, 'a> {
         let healthy = || timeline.during(0..first_fault).filter(|it| it.end < first_fault);
         // In other systems only the leader serves, and that may be another node after a fault.
-        let every_node_serves = |is_write: bool| {
-            let asked = || healthy().filter(|it| it.is_write == is_write);
+        let every_node_serves = |class: &Class<'_>| {
+            let asked = || healthy().filter(|it| Class::of(it) == *class);
             let served = nodes(asked().filter(|it| it.outcome.is_served()));
             served.len() > 1 && served == nodes(asked())
         };
-        let every_node_reads = every_node_serves(false);
-        let every_node_writes = every_node_serves(true);
+        let mut everywhere = BTreeSet::from_iter(healthy().map(Class::of));
+        everywhere.retain(every_node_serves);
+        let unfamiliar = || timeline.all().iter().filter(|it| it.is_unfamiliar);
+        let served =
+            BTreeSet::from_iter(unfamiliar().filter(|it| it.outcome.is_served()).map(Class::of));
+        let never_served = unfamiliar().map(Class::of).filter(|it| !served.contains(it)).collect();
         let samples = recording.facts.roles.iter().take_while(|it| it.time <= first_fault);
         Recoveries {
             recording,
             load,
             timeline,
-            every_node_reads,
-            every_node_writes,
-            serving: nodes(healthy().filter(|_| every_node_reads || every_node_writes)),
+            levels: Levels::new(&Vec::from_iter(healthy()), timeline.all()),
+            serving: nodes(healthy().filter(|_| !everywhere.is_empty())),
+            everywhere,
+            never_served,
             reporting: samples.flat_map(|sample| sample.nodes.keys().copied()).collect(),
         }
+    }
+
+    /// Whether every node served writes before the first fault.
+    pub(super) fn every_node_writes(&self, operation: &DueOperation<'a>) -> bool {
+        self.everywhere.contains(&Class::of(operation))
+    }
+
+    /// The service that is still below its level after the last heal.
+    pub(super) fn shortfall(&self, heal: u64) -> Option<Shortfall> {
+        self.dips(&(heal..u64::MAX)).into_iter().find_map(|dips| dips.ended.err())
+    }
+
+    fn dips(&self, span: &Range<u64>) -> Vec<Dips> {
+        let during = self.timeline.during(span.clone());
+        let within = during.filter(|it| it.sent >= span.start && it.end <= span.end);
+        self.levels.dips(span.start, within, self.load.recovery_limit)
     }
 
     /// The recovery from a heal at this time.
@@ -104,9 +148,10 @@ impl<'s, 'a> Recoveries<'s, 'a> {
         let mut first_served: BTreeMap<Option<&str>, u64> = BTreeMap::new();
         let during = self.timeline.during(span.clone());
         for operation in during.filter(|it| it.outcome != Outcome::Dropped && it.sent < span.end) {
-            let DueOperation { is_write, node, end, outcome, .. } = *operation;
-            let by_node = if is_write { self.every_node_writes } else { self.every_node_reads };
-            let service = Service { is_write, node: node.filter(|_| by_node) };
+            let DueOperation { node, end, outcome, .. } = *operation;
+            let class = Class::of(operation);
+            let service =
+                Service { class, node: node.filter(|_| self.everywhere.contains(&class)) };
             attempts.entry(service).or_default().push(operation);
             if outcome.is_served() && end <= span.end {
                 let first = first_served.entry(node).or_insert(end);
@@ -117,7 +162,12 @@ impl<'s, 'a> Recoveries<'s, 'a> {
             |time: Option<&u64>| Evidence { failed_until: span.start, held_by: time.copied() };
         let mut conditions = vec![served_at(first_served.values().min())];
         conditions.extend(self.serving.iter().map(|node| served_at(first_served.get(&Some(node)))));
+        attempts.retain(|service, _| !self.never_served.contains(&service.class));
         conditions.extend(attempts.values().map(|attempts| of_service(attempts, &span)));
+        conditions.extend(self.dips(&span).into_iter().map(|dips| Evidence {
+            failed_until: span.start + dips.time,
+            held_by: dips.ended.ok(),
+        }));
         for node in &self.reporting {
             let served = first_served.get(&Some(node.to_string().as_str())).copied();
             conditions.push(self.of_status(*node, served, &span));
@@ -170,18 +220,18 @@ fn of_service(attempts: &[&DueOperation<'_>], span: &Range<u64>) -> Evidence {
     let served = attempts.iter().filter(|it| it.outcome.is_served() && it.end <= span.end);
     let first = served.min_by_key(|it| it.end);
     let until = first.map_or(span.end, |first| first.end);
-    // An operation that was sent before the heal may have been lost to the fault itself. The first
-    // failure of a client after it may come from a connection that the fault broke, so it proves
-    // only its own duration.
+    // An operation that was sent before the heal may have been lost to the fault itself, and the first
+    // failure of a client after it may come from a connection that the fault broke. A timeout says
+    // nothing about the time after its request.
     let mut failed_until = span.start;
     let mut last_failure = span.start;
     let mut clients = BTreeSet::new();
     let since_heal = attempts.iter().filter(|it| (span.start..until).contains(&it.sent));
     for failure in since_heal.filter(|it| !it.outcome.is_served()) {
-        let end = failure.end.min(until);
-        let idle = if clients.insert(failure.client) { failure.sent - span.start } else { 0 };
-        failed_until = failed_until.max(end - idle);
-        last_failure = last_failure.max(end);
+        if !clients.insert(failure.client) {
+            failed_until = failed_until.max(failure.sent);
+        }
+        last_failure = last_failure.max(failure.sent);
     }
     let awaited = attempts.iter().filter(|it| it.outcome.is_served()).map(|it| it.sent).min();
     failed_until += awaited.map_or(0, |sent| until.saturating_sub(sent.max(last_failure)));

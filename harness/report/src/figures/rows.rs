@@ -47,6 +47,9 @@ pub enum ClientGroup {
     Hit,
     /// The clients of the other nodes.
     Others,
+    /// The clients that could be served: all of them in quiet times, and otherwise the clients of a
+    /// healthy majority.
+    Majority,
 }
 
 /// A part of the operations.
@@ -258,7 +261,9 @@ pub(super) fn errors(operations: &[DueOperation<'_>]) -> Vec<ErrorCount> {
         let pattern = without_numbers(error.unwrap_or_default());
         let entry = counts.entry(outcome).or_default().entry(pattern).or_insert_with(|| {
             let reason = error.unwrap_or(match outcome {
-                Outcome::Dropped => "the client was more than a second behind",
+                Outcome::Dropped => {
+                    "earlier operations of its client had been unanswered for a second"
+                }
                 _ => "no reason was given",
             });
             ErrorCount { outcome, reason: words::shorten(reason, REASON_LENGTH_MAX), count: 0 }

@@ -1,5 +1,7 @@
 //! Made-up runs whose figures can be worked out on paper. Times are milliseconds.
 
+mod service;
+
 use std::ops::Range;
 
 use hdrhistogram::serialization::interval_log::{IntervalLogIterator, LogEntry};
@@ -238,7 +240,7 @@ fn failover_is_the_longest_gap_and_names_the_new_leader() {
 fn a_met_failover_limit_says_if_no_other_node_took_over() {
     let summary = |successor: u16| {
         let run = down_if(|it| (2_000..3_000).contains(&it.due))
-            .kill(2_000..3_000)
+            .kill(2_000..4_000)
             .roles(|time, node| role(node == if time < 2_500 { 1 } else { successor }, time));
         run.limit_check("failover under 2s").summary
     };
@@ -469,7 +471,8 @@ proptest! {
             worse[victim] = Answer { after: after + delay, error: if fails { DOWN.error } else { error } };
         }
         let worse = figures(&worse);
-        for before in figures(&answers).rows.iter().filter(|row| row.scope.phase == Phase::All) {
+        let is_total = |row: &&Row| (&row.scope.phase, row.scope.clients) == (&Phase::All, ClientGroup::All);
+        for before in figures(&answers).rows.iter().filter(is_total) {
             let after = worse.row(&before.scope).unwrap();
             prop_assert!(after.availability() <= before.availability());
             for percentile in Percentile::ALL {

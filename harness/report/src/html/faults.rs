@@ -32,9 +32,12 @@ pub(super) fn section(input: &ReportInput<'_>, figures: &Figures) -> Markup {
             td.reason { (description(record)) }
             td.time data-label="Active" { (active(record)) }
             @if let Some(fault) = figures.faults.iter().find(|fault| fault.index == record.index) {
-                td.time data-label="Failover" { (outage(fault.failover, longest, "not measured")) }
+                td.time data-label="Failover" {
+                    (outage(fault.failover, longest, if fault.has_no_majority { "no healthy majority" } else { "not measured" }))
+                    @if fault.ended_by_heal && fault.failover.is_some() { span.muted.below { "until the heal" } }
+                }
                 @if has_leaders { td.time data-label="Leader" { (leader(fault)) } }
-                @let why = if record.healed_time.is_some() { "another fault was active" } else { "not healed" };
+                @let why = if record.healed_time.is_some() { "with the next fault" } else { "not healed" };
                 td.time data-label="Recovery" { (outage(fault.recovery, longest, why)) }
             } @else {
                 td colspan=(2 + usize::from(has_leaders)) {}
@@ -46,9 +49,9 @@ pub(super) fn section(input: &ReportInput<'_>, figures: &Figures) -> Markup {
             h2 { "Faults" }
             (fold::table("stack faults", "faults", head, rows))
             p.note {
-                "Failover is the longest time without a successful write, from the start of a fault \
-                until the system has recovered. Recovery counts from the heal. “At least” means that \
-                the next fault or the end came first. Open a fault to see the evidence that it acted."
+                "Failover is the longest time in which the healthy majority served no write. Recovery \
+                counts from the heal until service is back at its level and stays there. “At least” means that \
+                the heal, the next fault or the end came first. Open a fault to see the evidence that it acted."
             }
         }
     }

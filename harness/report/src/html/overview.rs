@@ -156,14 +156,19 @@ fn violation_mark(frame: &Frame, span: &Range<u64>) -> Markup {
 
 /// The main figures, and how to read the chart. A figure that the run lacks is left out.
 pub(super) fn main_figures(figures: &Figures) -> Markup {
-    let Some(whole) = figures.row(&Scope::default()) else { return html! {} };
-    let classes = [Operations::Reads, Operations::Writes].map(|it| Scope::new(Phase::All, it));
+    let Some(total) = figures.row(&Scope::default()) else { return html! {} };
+    let whole = figures.at_majority(Operations::All).unwrap_or(total);
+    let is_of_majority = whole.scope != total.scope;
+    let of_whole = |operations| figures.row(&Scope { operations, ..whole.scope.clone() });
     html! {
         dl.tiles {
-            @for row in classes.iter().filter_map(|scope| figures.row(scope)) {
+            @for row in [Operations::Reads, Operations::Writes].into_iter().filter_map(of_whole) {
                 div {
                     dt { (words::sentence(&row.scope.operations.to_string())) " served" }
-                    dd { (words::share(row.served, row.due)) small { "of " (words::count(row.due)) " " (counted_as(figures)) } }
+                    dd {
+                        (words::share(row.served, row.due))
+                        small { "of " (words::count(row.due)) " " (if is_of_majority { "at the majority" } else { counted_as(figures) }) }
+                    }
                 }
             }
             @for percentile in [Percentile::P50, Percentile::P99] {
@@ -183,6 +188,11 @@ pub(super) fn main_figures(figures: &Figures) -> Markup {
             (longest("Longest recovery", figures, figures.longest_recovery(), |fault| fault.recovery))
         }
         p.note {
+            @if is_of_majority {
+                "These figures are about the service that was possible: they leave out the clients of nodes \
+                that a fault hit, and the times without a healthy majority. Of the operations of all clients, "
+                strong { (words::share(total.served, total.due)) } " were served. "
+            }
             "Each operation is drawn at the time when it was due; × and + show how long its client \
             waited in vain. Operations on the same spot share a mark, so no outlier is left out."
         }

@@ -7,7 +7,7 @@ use maud::{Markup, html};
 use workloads::checker::{Check, Verdict};
 
 use crate::exit_code::Exit;
-use crate::figures::{Measurement, Recording};
+use crate::figures::{Figures, Measurement, Recording};
 use crate::html::document::document;
 use crate::html::plot::Size;
 use crate::html::violation::{self, Violation};
@@ -74,7 +74,7 @@ pub(crate) fn render_with(
     let can_be_traced = trace.is_none() && !invalid.is_empty() && run.world == "sealed";
     let body = html! {
         main {
-            (hero(input, &figures.notes))
+            (hero(input, figures))
             nav aria-label="Contents" { @for part in &parts { a href={ "#" (part.id) } { (part.name) } } }
             @for (position, part) in parts.iter().enumerate() {
                 (part.body)
@@ -139,7 +139,7 @@ fn caveats(input: &ReportInput<'_>, notes: &[String]) -> Markup {
     }
 }
 
-fn hero(input: &ReportInput<'_>, notes: &[String]) -> Markup {
+fn hero(input: &ReportInput<'_>, figures: &Figures) -> Markup {
     let ReportInput { run, facts, results, .. } = input;
     let under = match run.faults.iter().filter(|name| *name != "none").collect::<Vec<_>>() {
         names if names.is_empty() => "no faults".to_owned(),
@@ -177,7 +177,8 @@ fn hero(input: &ReportInput<'_>, notes: &[String]) -> Markup {
                 @if facts.proved.is_some() { span.badge { "ended by --fail-fast" } }
             }
             p.summary { (evidence::prose(&shown::line(&results.summary))) }
-            (caveats(input, notes))
+            @if let Some(asked) = figures.asked { p #asked { strong { "Asked: " } (asked) "." } }
+            (caveats(input, &figures.notes))
             @if !facts.harness_failures.is_empty() {
                 div.callout {
                     strong { "The harness itself failed. This says nothing about the store." }

@@ -19,7 +19,10 @@ pub(super) fn latency(input: &ReportInput<'_>, measurement: &Measurement<'_>) ->
     }
     let rows = |fits: &dyn Fn(&Scope) -> bool| {
         let fitting = figures.rows.iter().filter(|row| fits(&row.scope));
-        Vec::from_iter(fitting.filter(|row| !repeats_another(figures, &row.scope.phase)))
+        let is_new = |it: &Scope| {
+            it.clients == ClientGroup::Majority || !repeats_another(figures, &it.phase)
+        };
+        Vec::from_iter(fitting.filter(|row| is_new(&row.scope)))
     };
     let is_total = |it: &Scope| it.operations == Operations::All && it.clients == ClientGroup::All;
     let is_function = |it: &Scope| matches!(it.operations, Operations::Function { .. });
@@ -48,7 +51,7 @@ pub(super) fn latency(input: &ReportInput<'_>, measurement: &Measurement<'_>) ->
                 details { summary { "Each operation in each phase" } (table(figures, "Phase and operation", &by_both)) }
             }
             @if !by_clients.is_empty() {
-                h3 { "Clients of the nodes that a fault hit, and the others" }
+                h3 { "Clients of a healthy majority, of the nodes that a fault hit, and of the others" }
                 (table(figures, "Phase and clients", &by_clients))
             }
         }
@@ -108,6 +111,7 @@ fn name(Scope { phase, clients, operations }: &Scope) -> Markup {
         @match (phase, clients, operations) {
             (_, ClientGroup::Hit, _) => { (phase) " " span.muted { "hit" } },
             (_, ClientGroup::Others, _) => { (phase) " " span.muted { "others" } },
+            (_, ClientGroup::Majority, _) => { (phase) " " span.muted { "majority" } },
             (_, ClientGroup::All, Operations::All) => (phase),
             (Phase::All, ClientGroup::All, _) => (operations),
             (_, ClientGroup::All, _) => { (phase) " " span.muted { (operations) } },

@@ -217,7 +217,7 @@ fn dropped_operations_are_in_every_chart_and_table() {
         between(&page, "class=\"percentile whole\" d=\"", "\"").ends_with(" 13"),
         "in the band"
     );
-    assert_eq!(row(&page, "a second behind"), "not served: dropped|25|(25.0 % of due)");
+    assert_eq!(row(&page, "unanswered for a second"), "not served: dropped|25|(25.0 % of due)");
 }
 
 #[test]

@@ -96,7 +96,11 @@ impl RunOptions {
             seed,
         } = self.clone();
         ResolvedRun {
-            spec: RunSpec { args, ..RunSpec::default() },
+            spec: RunSpec {
+                paced: args.interval.is_zero() && args.scenario.is_none(),
+                args,
+                ..RunSpec::default()
+            },
             parts: vec![Part { workload, promise, clients: Clients::all(concurrency) }],
             faults,
             all_faults,

@@ -10,13 +10,13 @@ use check::budget::CheckBudget;
 use check::promise::{self, Part, Promise};
 use nemesis::FaultClass;
 use record::{FaultOutcome, FaultRecord};
+use report::effects::RunEffects;
 use report::operations::{TimedOperation, pair};
 use report::recorded_run::RecordedRun;
 use workloads::checker::{Check, Verdict};
 use workloads::history::{Event, EventKind, Process};
 
 use super::{LINEARIZABLE, MEMORY_MAX, TIME_MAX};
-use crate::run::phases::final_reads::is_plain_read;
 
 /// The verdict of the weakened check.
 pub(super) enum Weakened {
@@ -42,10 +42,12 @@ pub(super) fn check(part: &Part, events: &[Event], run: &RecordedRun) -> Weakene
     };
     let recovered =
         run.facts.final_heal.zip(run.facts.recovery).map_or(u64::MAX, |(heal, time)| heal + time);
+    let effects = RunEffects::of_run(&run.info);
+    let effects = effects.of(part.workload.name);
     let mut reads = pair(events);
     reads.retain(|read| {
         let Event { f, value, time, .. } = read.invocation;
-        read.outcome() == EventKind::Ok && is_plain_read(f, value) && *time < recovered
+        read.outcome() == EventKind::Ok && effects.is_plain_read(f, value) && *time < recovered
     });
     if reads.is_empty() || promise.expectations(part.workload).is_empty() {
         return Weakened::Unknown;

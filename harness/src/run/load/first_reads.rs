@@ -17,7 +17,7 @@ pub(super) const SERVICE_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Debug, Default)]
 pub(super) struct FirstReads {
     missing: VecDeque<Invocation>,
-    /// The read that each worker is making.
+    /// The read that each slot is making.
     open: BTreeMap<usize, Invocation>,
     deadline: Duration,
 }
@@ -32,18 +32,21 @@ impl FirstReads {
     }
 
     /// The next operation of a worker; none if it may write again.
-    pub(super) fn next(&mut self, worker: usize, now: Duration) -> Option<Invocation> {
+    pub(super) fn next(&mut self, now: Duration) -> Option<Invocation> {
         if now >= self.deadline {
             self.missing.clear();
         }
         let read = self.missing.front()?.clone();
         self.missing.rotate_left(1);
-        self.open.insert(worker, read.clone());
         Some(read)
     }
 
-    pub(super) fn completed(&mut self, worker: usize, outcome: EventKind, now: Duration) {
-        if let Some(read) = self.open.remove(&worker).filter(|_| outcome == EventKind::Ok) {
+    pub(super) fn begun(&mut self, slot: usize, read: &Invocation) {
+        self.open.insert(slot, read.clone());
+    }
+
+    pub(super) fn completed(&mut self, slot: usize, outcome: EventKind, now: Duration) {
+        if let Some(read) = self.open.remove(&slot).filter(|_| outcome == EventKind::Ok) {
             self.missing.retain(|missing| *missing != read);
             self.deadline = now + SERVICE_TIMEOUT;
         }
@@ -60,26 +63,33 @@ mod tests {
         Invocation { f: "read", key: Some(Value::from(key)), value: Value::Null }
     }
 
+    fn begin(reads: &mut FirstReads, slot: usize, now: Duration) -> Option<Invocation> {
+        reads.next(now).inspect(|read| reads.begun(slot, read))
+    }
+
     #[test]
     fn reads_are_repeated_until_each_has_succeeded() {
         let mut reads = FirstReads::new(vec![read(1), read(2)], START_TIMEOUT);
         let now = Duration::ZERO;
         // This operation began before the outage.
         reads.completed(0, EventKind::Ok, now);
-        assert_eq!([reads.next(0, now), reads.next(1, now)], [Some(read(1)), Some(read(2))]);
+        assert_eq!(
+            [begin(&mut reads, 0, now), begin(&mut reads, 1, now)],
+            [Some(read(1)), Some(read(2))]
+        );
         reads.completed(0, EventKind::Fail, now);
         reads.completed(1, EventKind::Ok, now);
-        assert_eq!(reads.next(1, now), Some(read(1)));
+        assert_eq!(begin(&mut reads, 1, now), Some(read(1)));
         reads.completed(1, EventKind::Ok, now);
-        assert_eq!(reads.next(0, now), None);
+        assert_eq!(begin(&mut reads, 0, now), None);
     }
 
     #[test]
     fn a_key_that_cannot_be_read_holds_up_the_writes_only_for_a_while() {
         let mut reads = FirstReads::new(vec![read(1), read(2)], START_TIMEOUT);
-        reads.next(0, Duration::ZERO);
+        begin(&mut reads, 0, Duration::ZERO);
         reads.completed(0, EventKind::Ok, Duration::ZERO);
-        assert_eq!(reads.next(0, SERVICE_TIMEOUT / 2), Some(read(2)));
-        assert_eq!(reads.next(1, SERVICE_TIMEOUT), None);
+        assert_eq!(begin(&mut reads, 0, SERVICE_TIMEOUT / 2), Some(read(2)));
+        assert_eq!(begin(&mut reads, 1, SERVICE_TIMEOUT), None);
     }
 }

@@ -14,4 +14,5 @@ pub(crate) mod recorder;
 pub(crate) mod runner;
 pub(crate) mod scheduler;
 pub(crate) mod sources;
+mod spares;
 pub(crate) mod variety;

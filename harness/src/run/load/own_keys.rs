@@ -70,6 +70,10 @@ impl Generator for Separated {
         self.invocation(invocation)
     }
 
+    fn lone_key(&mut self, f: &str) -> Option<Value> {
+        self.generator.lone_key(f).map(|key| self.key(&key))
+    }
+
     /// No generator looks at the keys of the steps in a result.
     fn observe(&mut self, worker: usize, completion: &Event) {
         match completion.key.as_ref().and_then(Value::as_u64) {

@@ -5,8 +5,18 @@
 //!
 //! Open loop: every worker has its own schedule, which does not wait for completions. A worker that
 //! is delayed starts its operations late, and latency counts from the scheduled start.
+//!
+//! A worker with spares has several slots, so that an operation need not wait behind one that hangs. The
+//! number of a slot, modulo the number of workers, is its worker. The same holds for processes.
 
 mod episodes;
+mod flow;
+mod pace;
+mod slots;
+mod spare_operations;
+#[cfg(test)]
+mod spare_tests;
+mod worker;
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -14,16 +24,23 @@ use std::time::Duration;
 
 use nemesis::Action;
 use nemesis::plan::PlannedFault;
+use platform::NodeId;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use record::refusal;
 use report::figures::{Backlog, LoadRecord, Pacing};
-use systems::only_reads;
 use workloads::generator::{Generator, Invocation};
+use workloads::history::effect::Effects;
 use workloads::history::{Event, EventKind};
 
 pub(crate) use self::episodes::{Demand, Timetable};
+use self::flow::{Flow, Waiting};
+pub(crate) use self::pace::Pace;
+use self::slots::{Sent, Slots};
+use self::worker::Worker;
 use super::bursts::Bursts;
 use super::first_reads::{FirstReads, SERVICE_TIMEOUT, START_TIMEOUT};
+use super::spares::Spares;
 use crate::run::read_only;
 
 /// Largest delay of a worker; operations that are further behind are dropped. Without a limit, a
@@ -36,6 +53,10 @@ const RESUMED_RATE_MIN: f64 = 10.0;
 /// A worker leaves out its further final reads after so many failures in a row, because each may take
 /// a whole timeout.
 const FINAL_FAILURES_MAX: usize = 4;
+
+/// Shorter starts of clients are not recorded, and neither are more than so many.
+const START_MIN: Duration = Duration::from_millis(5);
+const STARTS_MAX: usize = 200_000;
 
 /// Options of a schedule.
 pub struct SchedulerOptions {
@@ -55,7 +76,7 @@ pub struct SchedulerOptions {
 pub enum Decision {
     /// Start an operation on a worker.
     Invoke {
-        /// The worker.
+        /// The worker, or one of its spare slots.
         worker: usize,
         /// Its current process.
         process: u64,
@@ -83,6 +104,8 @@ pub(super) struct Source {
     read_only_exception: read_only::Exception,
     /// Mean time between two starts of one worker.
     gap: Duration,
+    effects: Effects,
+    spares: Option<Spares>,
 }
 
 impl Source {
@@ -97,7 +120,13 @@ impl Source {
             read_only_exception,
             first_reads: FirstReads::default(),
             gap: Duration::ZERO,
+            effects: Effects::default(),
+            spares: None,
         }
+    }
+
+    pub(super) fn with(self, effects: Effects, spares: Option<Spares>) -> Source {
+        Source { effects, spares, ..self }
     }
 
     /// Sets the operations per second over its workers; none for a closed loop.
@@ -111,26 +140,10 @@ impl Source {
     }
 }
 
-struct Worker {
-    /// The position of its workload.
-    source: usize,
-    process: u64,
-    busy: bool,
-    /// Next scheduled start.
-    start: Duration,
-    /// Start of its latest operation.
-    latest: Duration,
-    /// The start of an operation outside its schedule, for a recovery.
-    extra: Duration,
-    /// Operations of the final phase.
-    last: VecDeque<Invocation>,
-    /// Number of its latest operations that did not succeed.
-    failures: usize,
-}
-
 enum Phase {
     Main,
-    Final,
+    /// It began at this time.
+    Final(Duration),
 }
 
 /// The schedule of one run.
@@ -150,6 +163,18 @@ pub struct Scheduler {
     replaced: Vec<u64>,
     /// The same for the operations outside the schedule.
     added: Vec<u64>,
+    /// The same for the operations of workers with spares that had to wait.
+    held: Vec<u64>,
+    /// The times in which a client of each worker was starting.
+    starts: Vec<(usize, Range<u64>)>,
+    /// The longest start of a client while all nodes were healthy. A longer start has waited for its node.
+    usual_start: Duration,
+    /// Number of operations so far.
+    sent: u64,
+    /// The time of the latest decision.
+    now: Duration,
+    /// None for a plan with fixed times.
+    pace: Option<Pace>,
     /// None once the main phase is stopped.
     timetable: Option<Timetable>,
     /// The time from which an open recovery lets all clients write.
@@ -186,10 +211,16 @@ impl Scheduler {
         let mut workers = Vec::new();
         for (position, source) in sources.iter_mut().enumerate() {
             source.set_rate(options.rate);
+            let allowances =
+                Vec::from_iter(source.spares.iter().flat_map(|it| [it.reads, it.writes]));
+            let slots_max = allowances.iter().map(|it| it.open_max).sum::<usize>().max(1);
+            let share =
+                |worker| (worker - source.workers.start) as f64 / source.workers.len() as f64;
             workers.extend(source.workers.clone().map(|worker| Worker {
                 source: position,
-                process: worker as u64,
-                busy: false,
+                node: None,
+                slots: Slots::new(worker, options.concurrency, slots_max),
+                flows: allowances.iter().map(|it| Flow::new(*it, share(worker))).collect(),
                 start: source.gap.mul_f64(rng.random_range(0.0..1.0)),
                 latest: Duration::ZERO,
                 extra: Duration::MAX,
@@ -209,6 +240,12 @@ impl Scheduler {
             dropped: Vec::new(),
             replaced: Vec::new(),
             added: Vec::new(),
+            held: Vec::new(),
+            starts: Vec::new(),
+            usual_start: Duration::ZERO,
+            sent: 0,
+            now: Duration::ZERO,
+            pace: None,
             timetable: Some(Timetable::default()),
             writes_from: Duration::MAX,
         }
@@ -216,50 +253,138 @@ impl Scheduler {
 
     /// The next step at time `now`. Faults come first, so that they are on time.
     pub fn next(&mut self, now: Duration) -> Decision {
+        self.now = now;
         match self.phase {
             Phase::Main => self.next_main(now),
-            Phase::Final => self.next_final(now),
+            Phase::Final(since) => self.next_final(since, now),
         }
     }
 
-    /// Reports that the operation of `worker` completed with this event.
+    /// Reports that the operation of `worker`, as [`Decision::Invoke`] named it, completed with this event.
     pub fn completed(&mut self, worker: usize, completion: &Event, now: Duration) {
-        let concurrency = self.workers.len() as u64;
+        let slot = worker;
+        let (worker, position) = self.place(slot);
         let state = &mut self.workers[worker];
         let source = &mut self.sources[state.source];
-        state.busy = false;
-        if completion.kind == EventKind::Info {
-            // The operation may still take effect, so this process must not be used again.
-            state.process += concurrency;
-        }
+        // After an `info` the operation may still take effect, so its process must not be used again.
+        let sent = state.slots.end(position, completion.kind == EventKind::Info);
         state.failures = if completion.kind == EventKind::Ok { 0 } else { state.failures + 1 };
         if state.failures >= FINAL_FAILURES_MAX {
-            state.last.retain(|invocation| !only_reads(invocation.f, &invocation.value));
+            state.last.retain(|it| !source.effects.only_reads(it.f, &it.value));
         }
+        source.first_reads.completed(slot, completion.kind, now);
+        source.generator.observe(worker - source.workers.start, completion);
         // The final operations have no schedule that they could be behind.
-        if self.options.rate.is_some() && matches!(self.phase, Phase::Main) {
-            let behind = now.saturating_sub(state.start);
-            if behind > BACKLOG_MAX {
-                let missed = state.start..now.min(self.load_end);
-                self.dropped.extend(self.bursts.backlogs(worker, missed, source.gap));
-                state.start = now;
-            }
-        } else {
+        if self.options.rate.is_none() || matches!(self.phase, Phase::Final(_)) {
+            state.start = now;
+        } else if !state.has_spares() {
+            self.drop_backlog(worker, now);
+        }
+        let Some(sent) = sent else { return };
+        let is_served = completion.kind == EventKind::Ok
+            || completion.error.as_deref().is_some_and(refusal::is_correct);
+        self.note_answer(worker, sent, is_served, now);
+        if let (Some(pace), Some(node)) = (&mut self.pace, self.workers[worker].node) {
+            pace.note_operation(node, sent, completion.kind == EventKind::Ok, now);
+        }
+    }
+
+    /// The worker of a slot, and its position there.
+    fn place(&self, slot: usize) -> (usize, usize) {
+        (slot % self.workers.len(), slot / self.workers.len())
+    }
+
+    /// The number of slots that each worker must have open when the run begins.
+    pub(crate) fn first_slots(&self) -> Vec<usize> {
+        self.workers.iter().map(|worker| worker.slots.len()).collect()
+    }
+
+    /// Sets the time that the slowest of those slots needed to open.
+    pub(crate) fn set_usual_start(&mut self, time: Duration) {
+        self.usual_start = time;
+    }
+
+    /// The slots whose clients must open now. Each stays out of use until [`Scheduler::opened`].
+    pub(crate) fn take_openings(&mut self, now: Duration) -> Vec<usize> {
+        let count = self.workers.len();
+        let is_over = now >= self.time_limit();
+        let mut slots = Vec::new();
+        for (number, worker) in self.workers.iter_mut().enumerate() {
+            let waiting = match self.phase {
+                Phase::Main if !is_over => worker.waiting(now),
+                Phase::Final(since) if !worker.last.is_empty() && !worker.slots.is_busy() => {
+                    Some(since)
+                }
+                Phase::Main | Phase::Final(_) => continue,
+            };
+            slots.extend(worker.slots.open(waiting, now).map(|position| number + count * position));
+        }
+        slots
+    }
+
+    /// Reports that the client of a slot has opened, or has failed to.
+    pub(crate) fn opened(&mut self, slot: usize, is_open: bool, now: Duration) {
+        let (worker, position) = self.place(slot);
+        let since = self.workers[worker].slots.opened(position, is_open, now);
+        let until = now.min(since + self.usual_start);
+        if until >= since + START_MIN && self.starts.len() < STARTS_MAX {
+            self.starts.push((worker, nanoseconds(since)..nanoseconds(until)));
+        }
+        if matches!(self.phase, Phase::Main) && self.options.rate.is_some() {
+            self.drop_backlog(worker, now);
+        }
+    }
+
+    /// Reports that the client of a slot is not open after its operation.
+    pub(crate) fn closed(&mut self, slot: usize) {
+        let (worker, position) = self.place(slot);
+        self.workers[worker].slots.close(position);
+    }
+
+    /// Sets the node of a worker. If it had another node, all its clients must open again.
+    pub(crate) fn set_node(&mut self, worker: usize, node: NodeId) {
+        let state = &mut self.workers[worker];
+        if state.node.replace(node).is_some_and(|before| before != node) {
+            state.slots.close_all();
+            state.flows.iter_mut().for_each(Flow::move_on);
+        }
+    }
+
+    /// Lets the system's reactions decide the times of the faults.
+    pub(super) fn set_pace(&mut self, pace: Pace) {
+        self.pace = Some(pace);
+    }
+
+    /// None for a plan with fixed times.
+    pub(crate) fn pace(&mut self) -> Option<&mut Pace> {
+        self.pace.as_mut()
+    }
+
+    /// Drops the operations of a worker that is too far behind.
+    fn drop_backlog(&mut self, worker: usize, now: Duration) {
+        let state = &mut self.workers[worker];
+        if now.saturating_sub(state.start) > BACKLOG_MAX {
+            let missed = state.start..now.min(self.load_end);
+            self.dropped.extend(self.bursts.backlogs(
+                worker,
+                missed,
+                self.sources[state.source].gap,
+            ));
             state.start = now;
         }
-        source.first_reads.completed(worker, completion.kind, now);
-        source.generator.observe(worker - source.workers.start, completion);
     }
 
     /// Lets the workers only read from now on, because all nodes are down. A write that began now could
     /// still arrive after their start.
     pub(crate) fn note_outage(&mut self) {
         self.sources.iter_mut().for_each(|source| source.read_first(Duration::MAX));
+        self.drop_waiting_writes();
     }
 
     /// Lets the workers read the keys in use before they write again, because all nodes are starting.
     pub(crate) fn note_restart(&mut self, now: Duration) {
         self.sources.iter_mut().for_each(|source| source.read_first(now + START_TIMEOUT));
+        self.drop_waiting_writes();
     }
 
     /// Ends the main phase now: starts no further operations or faults. Faults in force are healed
@@ -267,6 +392,7 @@ impl Scheduler {
     pub fn stop(&mut self) {
         self.options.time_limit = Duration::ZERO;
         self.timetable = None;
+        self.pace = None;
         if !self.actions.is_empty() {
             self.actions = [(Duration::ZERO, Action::HealAll)].into();
         }
@@ -294,7 +420,10 @@ impl Scheduler {
             source.set_rate(self.options.rate.map(|rate| rate.max(least)));
             source.first_reads.give_up_by(now + timeout);
         }
-        self.workers.iter_mut().for_each(|worker| worker.start = now);
+        for worker in &mut self.workers {
+            worker.start = now;
+            worker.flows.iter_mut().for_each(|flow| flow.answered(self.sent));
+        }
     }
 
     /// Starts the final phase: the generator's last operations, in sequence on each worker.
@@ -314,7 +443,7 @@ impl Scheduler {
 
     /// Starts a final phase with these operations for each worker.
     pub(crate) fn begin_operations(&mut self, operations: Vec<Vec<Invocation>>) {
-        self.phase = Phase::Final;
+        self.phase = Phase::Final(self.now);
         for (state, operations) in self.workers.iter_mut().zip(operations) {
             state.last = operations.into();
             state.failures = 0;
@@ -340,93 +469,167 @@ impl Scheduler {
         record.dropped.clone_from(&self.dropped);
         record.first_reads.clone_from(&self.replaced);
         record.added.clone_from(&self.added);
+        record.held.clone_from(&self.held);
+        record.starts.clone_from(&self.starts);
+        if self.workers.iter().any(Worker::has_spares) {
+            let bursts = |it: &Worker| Some([it.flows.first()?.burst(), it.flows.last()?.burst()]);
+            record.spares = self.workers.iter().map(bursts).collect();
+        }
         record
     }
 
+    /// The next action of the nemesis and its time, unless it waits for its episode.
+    fn next_action(&self) -> Option<(Duration, Action)> {
+        let (planned, action) = self.actions.front().copied()?;
+        let Some(pace) = &self.pace else {
+            return self.held_from().is_none_or(|held| planned < held).then_some((planned, action));
+        };
+        Some((pace.due(planned, action), action))
+    }
+
     fn next_main(&mut self, now: Duration) -> Decision {
-        let held_from = self.held_from();
-        let front = self
-            .actions
-            .front()
-            .copied()
-            .filter(|(time, _)| held_from.is_none_or(|held| *time < held));
+        let mut front = self.next_action();
         if let Some((time, action)) = front
-            && time <= now
+            && self.pace.as_ref().is_some_and(|pace| !pace.has_room(action, time.min(now)))
         {
-            self.actions.pop_front();
+            self.actions.clear();
+            front = None;
+        }
+        if let Some((time, action)) = front.filter(|(time, _)| *time <= now) {
+            if let (Some((planned, _)), Some(pace)) = (self.actions.pop_front(), &mut self.pace) {
+                pace.begin(planned, action, time);
+            }
             return Decision::Fault(action);
         }
         let next_action = front.map(|(time, _)| time);
         let over = now >= self.time_limit();
         if over {
             self.load_end = self.load_end.min(now);
+            self.end_flows(now);
         }
-        let mut earliest: Option<(Duration, usize)> = None;
+        let mut is_waiting = self.held_from().is_some();
+        while let Some((time, worker)) = self.earliest(now, &mut is_waiting).filter(|_| !over) {
+            if time > now {
+                let wake = time.min(self.time_limit());
+                return Decision::WaitUntil(next_action.map_or(wake, |time| time.min(wake)));
+            }
+            let decision = if self.workers[worker].has_spares() {
+                self.step_with_spares(worker, now)
+            } else {
+                let operation = self.generate(worker, now);
+                self.send(worker, operation, now)
+            };
+            if let Some(decision) = decision {
+                return decision;
+            }
+        }
+        let is_waiting = is_waiting && !over || self.workers.iter().any(|it| it.slots.is_busy());
+        match next_action {
+            Some(time) => Decision::WaitUntil(time),
+            None if is_waiting => Decision::Pending,
+            None => Decision::Done,
+        }
+    }
+
+    /// The worker whose next step comes first. Notes if a worker waits for its client to open.
+    fn earliest(&mut self, now: Duration, is_waiting: &mut bool) -> Option<(Duration, usize)> {
+        let mut earliest = None;
         for (index, worker) in
-            self.workers.iter_mut().enumerate().filter(|(_, worker)| !worker.busy && !over)
+            self.workers.iter_mut().enumerate().filter(|(_, it)| !it.is_blocked())
         {
             let source = &self.sources[worker.source];
             if source.generator.is_ready(index - source.workers.start) {
-                earliest =
-                    earliest.into_iter().chain([(worker.start.min(worker.extra), index)]).min();
+                let next = worker.next_time(now).map(|time| (time, index));
+                *is_waiting |= next.is_none();
+                earliest = earliest.into_iter().chain(next).min();
             } else {
                 // It is not behind for having nothing to do.
                 worker.start = worker.start.max(now);
             }
         }
-        match earliest {
-            Some((start, worker)) if start <= now => self.invoke(worker, start, now),
-            Some((start, _)) => {
-                let wake = start.min(self.time_limit());
-                Decision::WaitUntil(next_action.map_or(wake, |time| time.min(wake)))
-            }
-            None => match next_action {
-                Some(time) => Decision::WaitUntil(time),
-                None if held_from.is_some() || self.workers.iter().any(|worker| worker.busy) => {
-                    Decision::Pending
-                }
-                None => Decision::Done,
-            },
-        }
+        earliest
     }
 
-    fn next_final(&mut self, now: Duration) -> Decision {
-        for (index, worker) in self.workers.iter_mut().enumerate() {
-            if !worker.busy
-                && let Some(invocation) = worker.last.pop_front()
+    fn next_final(&mut self, since: Duration, now: Duration) -> Decision {
+        for worker in 0..self.workers.len() {
+            let state = &mut self.workers[worker];
+            if !state.slots.is_busy()
+                && let Some(position) = state.slots.usable(since)
+                && let Some(invocation) = state.last.pop_front()
             {
-                worker.busy = true;
-                let process = worker.process;
-                return Decision::Invoke { worker: index, process, invocation, scheduled: now };
+                return self.invoke(worker, position, invocation, now, now);
             }
         }
-        if self.workers.iter().any(|worker| worker.busy) {
+        if self.workers.iter().any(|worker| worker.slots.is_busy() || !worker.last.is_empty()) {
             Decision::Pending
         } else {
             Decision::Done
         }
     }
 
-    fn invoke(&mut self, worker: usize, scheduled: Duration, now: Duration) -> Decision {
+    /// Draws the operation that is due next for a worker, and schedules the one after it.
+    fn generate(&mut self, worker: usize, now: Duration) -> Waiting {
         let state = &mut self.workers[worker];
-        let Source { generator, workers, first_reads, read_only_exception, gap } =
+        let due = state.next_start();
+        let Source { generator, workers, first_reads, read_only_exception, gap, .. } =
             &mut self.sources[state.source];
         read_only_exception.set(now >= self.writes_from);
         state.latest = now;
-        let first_read = first_reads.next(worker, now);
-        self.replaced.extend(first_read.is_some().then_some(scheduled.as_nanos() as u64));
+        let first_read = first_reads.next(now);
+        let is_first_read = first_read.is_some();
         let invocation = first_read.unwrap_or_else(|| generator.next(worker - workers.start));
         // Uniform over [0, 2 gap): irregular, but with the requested rate.
         let gap = gap.mul_f64(self.rng.random_range(0.0..2.0));
-        state.busy = true;
         state.extra = Duration::MAX;
-        if scheduled < state.start {
-            self.added.push(scheduled.as_nanos() as u64);
+        if due < state.start {
+            self.added.push(nanoseconds(due));
         } else {
-            state.start = self.bursts.next_start(scheduled, gap, &mut self.rng);
+            state.start = self.bursts.next_start(due, gap, &mut self.rng);
         }
-        Decision::Invoke { worker, process: state.process, invocation, scheduled }
+        Waiting { invocation, due, is_first_read, is_held: false }
     }
+
+    /// Starts an operation of the main phase, for which a slot is usable.
+    fn send(&mut self, worker: usize, operation: Waiting, now: Duration) -> Option<Decision> {
+        let Waiting { invocation, due, is_first_read, is_held } = operation;
+        let state = &self.workers[worker];
+        let position = state.slots.usable(due)?;
+        if is_first_read {
+            let slot = worker + self.workers.len() * position;
+            self.sources[state.source].first_reads.begun(slot, &invocation);
+            self.replaced.push(nanoseconds(due));
+        }
+        self.held.extend(is_held.then_some(nanoseconds(due)));
+        Some(self.invoke(worker, position, invocation, due, now))
+    }
+
+    fn invoke(
+        &mut self,
+        worker: usize,
+        position: usize,
+        invocation: Invocation,
+        scheduled: Duration,
+        now: Duration,
+    ) -> Decision {
+        self.sent += 1;
+        let sent =
+            Sent { number: self.sent, time: now, is_write: self.is_write(worker, &invocation) };
+        let slot = worker + self.workers.len() * position;
+        let state = &mut self.workers[worker];
+        if let Some(flow) = state.flows.get_mut(usize::from(sent.is_write)) {
+            flow.sent(sent);
+        }
+        let process = state.slots.begin(position, sent);
+        Decision::Invoke { worker: slot, process, invocation, scheduled }
+    }
+
+    fn is_write(&self, worker: usize, Invocation { f, value, .. }: &Invocation) -> bool {
+        !self.sources[self.workers[worker].source].effects.only_reads(f, value)
+    }
+}
+
+fn nanoseconds(time: Duration) -> u64 {
+    time.as_nanos() as u64
 }
 
 #[cfg(test)]

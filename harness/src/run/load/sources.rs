@@ -2,12 +2,14 @@
 
 use nemesis::plan::PlannedFault;
 use platform::NodeId;
+use systems::System;
 use systems::seed::stream;
 use workloads::generator::GeneratorOptions;
 use workloads::workload::Workload;
 
 use super::bursts::Bursts;
-use super::scheduler::{Scheduler, SchedulerOptions, Source};
+use super::scheduler::{Pace, Scheduler, SchedulerOptions, Source};
+use super::spares::Spares;
 use super::{own_keys, variety};
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::read_only;
@@ -16,6 +18,7 @@ use crate::run::read_only;
 /// alone, so that a failure is likely to come again without the others.
 pub(in crate::run) fn scheduler(
     run: &ResolvedRun,
+    system: &dyn System,
     nodes_of_workers: &[NodeId],
     timed: &[PlannedFault],
 ) -> Scheduler {
@@ -23,11 +26,12 @@ pub(in crate::run) fn scheduler(
     let description = run.description();
     let mut sources = Vec::new();
     let served = description.services(spec.nodes).into_iter().filter(|service| service.is_served);
-    let last_first = served.flat_map(|service| service.nodes).rev();
-    let readers = Vec::from_iter(last_first.take(spec.read_only_nodes.into()));
+    let served = Vec::from_iter(served.flat_map(|service| service.nodes));
+    let readers = Vec::from_iter(served.iter().rev().take(spec.read_only_nodes.into()).copied());
     let only_reads = |node: &NodeId| readers.contains(node);
     for (position, part) in run.parts.iter().enumerate() {
         let workers = part.clients.workers();
+        let effects = description.effects(part.workload.name);
         let options = GeneratorOptions {
             concurrency: workers.len(),
             keys: usize::from(spec.keys),
@@ -38,7 +42,7 @@ pub(in crate::run) fn scheduler(
         spec.left_out_operations().for_each(|name| generator.switch(name, false));
         if spec.vary_load {
             let seed = stream(stream(run.seed, "variety"), part.workload.name);
-            generator = variety::vary(generator, part.workload, seed);
+            generator = variety::vary(generator, part.workload, effects.clone(), seed);
         }
         if run.parts.len() > 1 {
             generator = own_keys::separate(generator, position);
@@ -47,11 +51,13 @@ pub(in crate::run) fn scheduler(
         let exception = read_only::Exception::default();
         generator = read_only::limit(
             generator,
+            effects.clone(),
             only_read,
             exception.clone(),
             spec.left_out_operations().map(str::to_owned).collect(),
         );
-        sources.push(Source::new(generator, workers, exception));
+        let spares = Spares::of(run, part, system.has_cheap_clients());
+        sources.push(Source::new(generator, workers, exception).with(effects.clone(), spares));
     }
     let options = SchedulerOptions {
         concurrency: run.concurrency,
@@ -60,7 +66,12 @@ pub(in crate::run) fn scheduler(
         seed: stream(run.seed, "scheduler"),
     };
     let bursts = spec.bursts.then(|| Bursts::around(&run.plan, stream(run.seed, "bursts")));
-    Scheduler::with_sources(options, sources, bursts.unwrap_or_default(), timed)
+    let mut scheduler =
+        Scheduler::with_sources(options, sources, bursts.unwrap_or_default(), timed);
+    if run.is_paced() && !timed.is_empty() {
+        scheduler.set_pace(Pace::new(timed, spec.time_limit, served, !run.all_faults));
+    }
+    scheduler
 }
 
 /// The workload of each worker.

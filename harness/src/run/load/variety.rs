@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use systems::only_reads;
 use systems::seed::stream;
 use workloads::generator::{Generator, Invocation};
+use workloads::history::effect::Effects;
 use workloads::history::{Event, EventKind, Value};
 use workloads::workload::{Interface, Workload};
 
@@ -20,8 +20,6 @@ use crate::run::combined;
 /// The parts of a kind that may be kept: of one that the workload cannot do without, and of another.
 const ESSENTIAL_SHARES: &[f64] = &[1.0, 1.0, 0.5, 0.25];
 const OTHER_SHARES: &[f64] = &[1.0, 1.0, 0.25, 0.05, 0.0];
-/// Functions that are never dropped, because they use up what others leave, or hold a client's state.
-pub(crate) const NEVER_DROPPED: [&str; 4] = ["dequeue", "poll", "release", "watch"];
 /// Successes of a kind before any of it is dropped.
 const SUCCESSES_MIN: usize = 3;
 /// Most operations in a row that are dropped. A generator that has no other gets its way then.
@@ -42,6 +40,7 @@ const PADDING: usize = 200;
 pub(super) fn vary(
     generator: Box<dyn Generator>,
     workload: &'static Workload,
+    effects: Effects,
     seed: u64,
 ) -> Box<dyn Generator> {
     if combined::is_added(workload) {
@@ -49,7 +48,7 @@ pub(super) fn vary(
     }
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let sizes = [Sizes::Small, Sizes::Usual, Sizes::Large][rng.random_range(0..3)];
-    Box::new(Varied { generator, workload, seed, sizes, kinds: BTreeMap::new(), rng })
+    Box::new(Varied { generator, workload, effects, seed, sizes, kinds: BTreeMap::new(), rng })
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,6 +74,7 @@ struct Thinning {
 struct Varied {
     generator: Box<dyn Generator>,
     workload: &'static Workload,
+    effects: Effects,
     seed: u64,
     sizes: Sizes,
     kinds: BTreeMap<Kind, Thinning>,
@@ -94,9 +94,9 @@ impl Varied {
     }
 
     fn share_of_kind(&mut self, Invocation { f, value, .. }: &Invocation) -> f64 {
-        let kind = Kind { f, only_reads: only_reads(f, value) };
+        let kind = Kind { f, only_reads: self.effects.only_reads(f, value) };
         let thinning = self.kinds.entry(kind).or_insert_with(|| Thinning {
-            share: draw_share(self.workload, kind, self.seed),
+            share: draw_share(self.workload, &self.effects, kind, self.seed),
             successes: 0,
         });
         if thinning.successes < SUCCESSES_MIN { 1.0 } else { thinning.share }
@@ -129,13 +129,14 @@ impl Varied {
 }
 
 /// The share does not depend on the order in which the kinds first come.
-fn draw_share(workload: &Workload, kind: Kind, seed: u64) -> f64 {
+fn draw_share(workload: &Workload, effects: &Effects, kind: Kind, seed: u64) -> f64 {
     // A dropped write of these would leave a key that is read and never written.
     let writes_once = matches!(workload.interface, Interface::WriteOnce | Interface::Sequential);
-    if NEVER_DROPPED.contains(&kind.f) || writes_once && !kind.only_reads {
+    if effects.is_indispensable(kind.f) || writes_once && !kind.only_reads {
         return 1.0;
     }
-    let first = workload.required.iter().find(|f| only_reads(f, &Value::Null) == kind.only_reads);
+    let first =
+        workload.required.iter().find(|f| effects.only_reads(f, &Value::Null) == kind.only_reads);
     // The meaning of a description's operations is not known.
     let is_essential = first == Some(&kind.f) || kind.f == "txn" || !workload.is_built_in();
     let shares = if is_essential { ESSENTIAL_SHARES } else { OTHER_SHARES };
@@ -163,8 +164,12 @@ impl Generator for Varied {
         if self.sizes == Sizes::Large { self.enlarged(worker, invocation) } else { invocation }
     }
 
+    fn lone_key(&mut self, f: &str) -> Option<Value> {
+        self.generator.lone_key(f)
+    }
+
     fn observe(&mut self, worker: usize, completion: &Event) {
-        let only_reads = only_reads(&completion.f, &completion.value);
+        let only_reads = self.effects.only_reads(&completion.f, &completion.value);
         for (kind, thinning) in &mut self.kinds {
             let is_of_kind = completion.f == kind.f && only_reads == kind.only_reads;
             thinning.successes += usize::from(is_of_kind && completion.kind == EventKind::Ok);
@@ -192,7 +197,8 @@ mod tests {
     /// The operations of a client for which everything succeeds.
     fn operations(workload: &'static Workload, seed: u64) -> Vec<Invocation> {
         let options = GeneratorOptions { concurrency: 1, keys: 1, seed };
-        let mut generator = vary((workload.generator)(&options), workload, seed);
+        let mut generator =
+            vary((workload.generator)(&options), workload, Effects::default(), seed);
         let next = |_| {
             let invocation = generator.next(0);
             let completion = Event {

@@ -130,6 +130,7 @@ pub struct Cluster {
     log_starts: Mutex<BTreeMap<NodeId, u64>>,
     /// The nodes that believed that they lead when all were last asked.
     known_leaders: Mutex<Vec<NodeId>>,
+    known_positions: Mutex<BTreeMap<NodeId, u64>>,
     lives: Mutex<BTreeMap<NodeId, restarts::Life>>,
     /// Held while a policy starts a node, because several threads follow the policies.
     restarting: Mutex<()>,
@@ -172,6 +173,7 @@ impl Cluster {
             crashed_children: Mutex::default(),
             log_starts: Mutex::default(),
             known_leaders: Mutex::default(),
+            known_positions: Mutex::default(),
             lives: Mutex::default(),
             restarting: Mutex::default(),
             starting: Mutex::default(),
@@ -389,12 +391,19 @@ impl Cluster {
         let answers = join_all(asked).await.into_iter();
         let statuses = answers.filter_map(|(node, status)| Some((node, status?))).collect();
         *self.known_leaders.lock() = leaders(&statuses);
+        let position = |(node, status): (&NodeId, &NodeStatus)| Some((*node, status.committed?));
+        *self.known_positions.lock() = statuses.iter().filter_map(position).collect();
         statuses
     }
 
     /// The nodes that believed that they lead when all were last asked, the newest leader last.
     pub(in crate::run) fn known_leaders(&self) -> Vec<NodeId> {
         self.known_leaders.lock().clone()
+    }
+
+    /// The log positions that the nodes told at that time.
+    pub(in crate::run) fn known_positions(&self) -> MutexGuard<'_, BTreeMap<NodeId, u64>> {
+        self.known_positions.lock()
     }
 
     /// Reads the wall clock of a node.

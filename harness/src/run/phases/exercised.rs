@@ -8,8 +8,8 @@ use report::numbers::FaultWindow;
 use report::operations::{TimedOperation, pair};
 use report::results::RunFacts;
 use report::{measure, words};
-use systems::only_reads;
 use workloads::checker::{Check, Verdict, commonest_error};
+use workloads::history::effect::Effects;
 use workloads::history::{Event, EventKind};
 use workloads::workload::Workload;
 
@@ -26,6 +26,7 @@ const ERROR_MAX: usize = 200;
 pub(crate) fn tighten(
     checks: &mut [Check],
     workload: &Workload,
+    effects: &Effects,
     events: &[Event],
     faults: &[FaultRecord],
     facts: &RunFacts,
@@ -34,7 +35,7 @@ pub(crate) fn tighten(
     let Some(check) = checks.iter_mut().find(is_valid) else { return };
     let Some(last_heal) = facts.final_heal else { return };
     let windows = measure::fault_windows(faults, last_heal);
-    if let Some(reason) = gap(workload.required, &pair(events), &windows, last_heal) {
+    if let Some(reason) = gap(workload.required, effects, &pair(events), &windows, last_heal) {
         let summary = "the run tested too little".to_owned();
         *check = Check { reason: Some(reason), ..Check::new(NAME, Verdict::Unknown, summary) };
     }
@@ -65,6 +66,7 @@ pub(crate) fn beside_others(
 
 fn gap(
     required: &[&str],
+    effects: &Effects,
     operations: &[TimedOperation<'_>],
     windows: &[FaultWindow],
     last_heal: u64,
@@ -74,6 +76,11 @@ fn gap(
     };
     let is_quiet =
         |operation: &&TimedOperation<'_>| !windows.iter().any(|window| operation.overlaps(window));
+    let is_change = |operation: &&TimedOperation<'_>| {
+        !effects.only_reads(&operation.invocation.f, &operation.invocation.value)
+    };
+    let has_read =
+        |operation: &&TimedOperation<'_>| !is_change(operation) || has_read_step(operation);
 
     for f in required {
         let changes: Vec<_> = before(last_heal)
@@ -112,15 +119,11 @@ fn is_ok(operation: &&TimedOperation<'_>) -> bool {
     operation.outcome() == EventKind::Ok
 }
 
-/// Whether it reads, perhaps as a step of a transaction.
-fn has_read(operation: &&TimedOperation<'_>) -> bool {
+/// Whether it is a transaction with a step that reads.
+fn has_read_step(operation: &TimedOperation<'_>) -> bool {
     let Event { f, value, .. } = operation.invocation;
     let steps = value.as_list().filter(|_| f == "txn").unwrap_or_default();
-    !is_change(operation) || steps.iter().any(|step| step[0].as_str() == Some("r"))
-}
-
-fn is_change(operation: &&TimedOperation<'_>) -> bool {
-    !only_reads(&operation.invocation.f, &operation.invocation.value)
+    steps.iter().any(|step| step[0].as_str() == Some("r"))
 }
 
 /// The most frequent error, as the end of a sentence.
@@ -164,7 +167,7 @@ mod tests {
             ..fixtures::fault("kill", FaultOutcome::Installed)
         });
         let windows = measure::fault_windows(fault.as_slice(), 200);
-        gap(&["read", "write"], &pair(&events), &windows, 200)
+        gap(&["read", "write"], Effects::FAMILIAR, &pair(&events), &windows, 200)
     }
 
     #[test]

@@ -9,14 +9,15 @@ use std::time::Duration;
 use check::promise::Part;
 use report::operations::{TimedOperation, pair};
 use report::words;
-use systems::only_reads;
 use workloads::checker::{Check, Verdict};
-use workloads::generator::Invocation;
+use workloads::generator::{Invocation, only_reads};
+use workloads::history::effect::Effects;
 use workloads::history::{Event, EventKind, Value};
 use workloads::workload::Workload;
 
 use crate::failure::Failure;
 use crate::run::load::runner::{Dispatcher, RunnerError};
+use crate::run::prepare::resolved::ResolvedRun;
 
 const NAME: &str = "final-reads";
 /// Least number of repetitions. There are more if that is needed to reach every node.
@@ -58,22 +59,18 @@ pub(super) async fn read(
 /// Makes only the reads among them, before a write can replace what a restart has lost.
 pub(super) async fn read_first(
     dispatcher: &mut Dispatcher,
-    parts: &[Part],
+    options: &ResolvedRun,
     nodes: usize,
 ) -> Result<(), RunnerError> {
+    let description = options.description();
     let mut planned = dispatcher.final_operations();
-    planned.iter_mut().for_each(|invocations| invocations.retain(is_repeatable));
-    run(dispatcher, planned, parts, nodes, Duration::ZERO).await.map(drop)
-}
-
-/// Whether any client can make the operation at any time. A poll or a watch continues from the
-/// position of its own client.
-pub(crate) fn is_repeatable(Invocation { f, value, .. }: &Invocation) -> bool {
-    is_plain_read(f, value)
-}
-
-pub(in crate::run) fn is_plain_read(f: &str, value: &Value) -> bool {
-    only_reads(f, value) && !matches!(f, "poll" | "watch")
+    for part in &options.parts {
+        let effects = description.effects(part.workload.name);
+        for invocations in &mut planned[part.clients.workers()] {
+            invocations.retain(|Invocation { f, value, .. }| effects.is_plain_read(f, value));
+        }
+    }
+    run(dispatcher, planned, &options.parts, nodes, Duration::ZERO).await.map(drop)
 }
 
 /// Makes these operations of each worker, and repeats the reads that fail. Returns the rest of each
@@ -181,7 +178,7 @@ impl FinalReads {
                 if reads.is_own && !workload.required.contains(f) {
                     continue;
                 }
-                if reads.is_own || is_repeatable(invocation) {
+                if reads.is_own || Effects::FAMILIAR.is_plain_read(f, value) {
                     let read = MissingRead { invocation: invocation.clone(), worker, error: None };
                     let id = reads.id(f, key, value);
                     reads.missing.entry(id).or_insert(read);

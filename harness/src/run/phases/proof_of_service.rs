@@ -9,10 +9,10 @@ use std::time::Duration;
 use crate::failure::Failure;
 use check::promise::Part;
 use report::combined::Clients;
+use report::effects::RunEffects;
 use report::words;
-use systems::only_reads;
-
-use workloads::history::{Event, EventKind, Value};
+use workloads::history::effect::{Effect, Effects};
+use workloads::history::{Event, EventKind};
 
 /// Longest error in a sentence, in characters.
 const ERROR_MAX: usize = 200;
@@ -39,6 +39,7 @@ pub(crate) struct Proved {
 #[derive(Debug)]
 struct Wanted {
     f: &'static str,
+    effects: Effects,
     /// The name of the workload, if the run has several.
     workload: Option<&'static str>,
     clients: Clients,
@@ -52,11 +53,15 @@ struct Wanted {
 }
 
 impl ProofOfService {
-    /// Asks for the first of these functions that writes, and the first that reads.
-    pub(in crate::run) fn new(functions: &[&'static str]) -> ProofOfService {
-        let first = |reads: bool| functions.iter().find(|f| is_read_function(f) == reads);
+    /// Asks for the first of these functions that writes, and the first that reads. A function of unknown
+    /// effect may be the only write, so it asks for each of those too.
+    fn new(functions: &[&'static str], effects: &Effects) -> ProofOfService {
+        let first = |effect| functions.iter().find(|f| effects.of_function(f) == Some(effect));
+        let change = first(Effect::Write).or_else(|| first(Effect::Removal));
+        let unknown = functions.iter().filter(|f| effects.of_function(f).is_none());
         let wanted = |&f| Wanted {
             f,
+            effects: effects.clone(),
             workload: None,
             clients: Clients::all(1),
             node: None,
@@ -64,20 +69,18 @@ impl ProofOfService {
             last_error: None,
             is_invoked: false,
         };
-        ProofOfService {
-            missing: [false, true].into_iter().filter_map(first).map(wanted).collect(),
-        }
+        let asked = change.into_iter().chain(unknown).chain(first(Effect::Read));
+        ProofOfService { missing: asked.map(wanted).collect() }
     }
 
     /// Asks for that in each workload of a run.
-    pub(in crate::run) fn of_parts(parts: &[Part]) -> ProofOfService {
+    pub(in crate::run) fn of_parts(parts: &[Part], effects: &RunEffects) -> ProofOfService {
         let mut missing = Vec::new();
         for part in parts {
             let of_part =
                 |wanted| Wanted { workload: part.label(), clients: part.clients, ..wanted };
-            missing.extend(
-                ProofOfService::new(part.workload.required).missing.into_iter().map(of_part),
-            );
+            let proof = ProofOfService::new(part.workload.required, effects.of(part.workload.name));
+            missing.extend(proof.missing.into_iter().map(of_part));
         }
         ProofOfService { missing }
     }
@@ -95,6 +98,7 @@ impl ProofOfService {
             if nodes.iter().all(|node| served.contains(node.as_str())) {
                 let of_node = |node: &String| Wanted {
                     node: Some(node.clone()),
+                    effects: wanted.effects.clone(),
                     errors: BTreeMap::new(),
                     last_error: None,
                     ..wanted
@@ -165,7 +169,11 @@ impl Wanted {
         event.f == self.f
             && self.clients.have(event.process)
             && self.node.as_deref().is_none_or(|node| event.node.as_deref() == Some(node))
-            && only_reads(self.f, &event.value) == is_read_function(self.f)
+            && self.effects.only_reads(self.f, &event.value) == self.is_read()
+    }
+
+    fn is_read(&self) -> bool {
+        self.effects.of_function(self.f) == Some(Effect::Read)
     }
 
     fn gap(&self) -> Failure {
@@ -183,13 +191,9 @@ impl Wanted {
         let workload = self.workload.map_or(String::new(), |name| format!(" of {name}"));
         let sentence = format!("no `{}`{workload} succeeded{place} ({reasons})", self.f);
         let node = self.node.clone().and_then(|node| node.try_into().ok());
-        let asked = if is_read_function(self.f) { "read" } else { "write" };
+        let asked = if self.is_read() { "read" } else { "write" };
         Failure::unrecovered(node, asked, self.last_error.as_deref(), sentence)
     }
-}
-
-fn is_read_function(f: &str) -> bool {
-    f != "txn" && only_reads(f, &Value::Null)
 }
 
 fn is_ok(event: &Event) -> bool {
@@ -219,7 +223,7 @@ mod tests {
 
     #[test]
     fn reads_alone_prove_no_service() {
-        let mut proof = ProofOfService::new(&["read", "write", "cas"]);
+        let mut proof = ProofOfService::new(&["read", "write", "cas"], Effects::FAMILIAR);
         proof.observe(&completion("read", "1", "n1", None));
         assert!(proof.awaits_attempts());
         proof.observe(&completion("write", "1", "n1", Some("locked")));
@@ -231,7 +235,7 @@ mod tests {
         proof.observe(&completion("write", "1", "n2", None));
         assert!(proof.is_complete());
 
-        let mut proof = ProofOfService::new(&["txn"]);
+        let mut proof = ProofOfService::new(&["txn"], Effects::FAMILIAR);
         proof.observe(&completion("txn", r#"[["r",1,[]]]"#, "n1", None));
         assert!(!proof.is_complete());
         proof.observe(&completion("txn", r#"[["r",1,[]],["append",1,2]]"#, "n1", None));
@@ -239,9 +243,20 @@ mod tests {
     }
 
     #[test]
+    fn no_name_of_a_read_stands_in_for_a_write() {
+        for read in ["read", "get", "lookup"] {
+            let mut proof = ProofOfService::new(&[read, "store", "scan"], Effects::FAMILIAR);
+            [read, "scan"].into_iter().for_each(|f| proof.observe(&completion(f, "1", "n1", None)));
+            assert!(!proof.is_complete(), "{read}");
+            proof.observe(&completion("store", "1", "n1", None));
+            assert!(proof.is_complete(), "{read}");
+        }
+    }
+
+    #[test]
     fn an_operation_that_hangs_is_an_attempt() {
         let invocation = |f| Event { kind: EventKind::Invoke, ..completion(f, "1", "n1", None) };
-        let mut proof = ProofOfService::new(&["read", "write"]);
+        let mut proof = ProofOfService::new(&["read", "write"], Effects::FAMILIAR);
         proof.observe_invocation(&invocation("read"));
         proof.observe(&completion("read", "1", "n1", None));
         assert!(proof.awaits_attempts());
@@ -260,7 +275,8 @@ mod tests {
         let nodes = ["n1", "n2"].map(str::to_owned).into();
         let healthy = [("read", "n1"), ("read", "n2"), ("add", "n1")]
             .map(|(f, node)| completion(f, "1", node, None));
-        let mut proof = ProofOfService::new(&["add", "read"]).on_each_node(&nodes, &healthy);
+        let mut proof =
+            ProofOfService::new(&["add", "read"], Effects::FAMILIAR).on_each_node(&nodes, &healthy);
         proof.observe(&completion("add", "2", "n2", None));
         proof.observe(&completion("read", "[]", "n2", None));
         assert_eq!(

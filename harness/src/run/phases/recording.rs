@@ -78,33 +78,30 @@ pub(in crate::run) async fn record(
     let history = HistoryRecorder::create(&run_folder.file("history.jsonl"))?;
     let schedule = Recorder::create(&run_folder.file("schedule.jsonl"))?;
     let plan = timed(&options.plan);
-    let left_out = options.left_out();
-    if spec.scenario.is_none() && !left_out.is_empty() {
-        output::note(&format!(
-            "the run is too short for {} of {} kinds of fault: {}\n\
-             hint: a longer --time-limit, or more --faults-at-once",
-            left_out.len(),
-            options.faults.len(),
-            left_out.join(", ")
-        ));
+    if !options.is_paced() {
+        note_left_out(options, &options.left_out());
     }
     let description = options.description();
     let nodes_of_workers: Vec<NodeId> = (0..options.concurrency)
         .map(|worker| cluster.served()[worker % cluster.served().len()])
         .collect();
-    let scheduler = sources::scheduler(options, &nodes_of_workers, &plan);
+    let scheduler = sources::scheduler(options, system.as_ref(), &nodes_of_workers, &plan);
+    let first_slots = scheduler.first_slots();
     let workloads = sources::workloads_of_workers(options);
     // The promises of local reads hold for a client that stays with its node.
     let follows = description.follows_leader() && spec.read_mode == ReadMode::Linearizable;
-    let following = follows
-        .then(|| Arc::new(Following::new(cluster.clone(), system.clone(), workloads.clone())));
+    let following = follows.then(|| {
+        let has_spares = first_slots.iter().map(|count| *count > 1).collect();
+        Arc::new(Following::new(cluster.clone(), system.clone(), workloads.clone(), has_spares))
+    });
     let factory: ClientFactory = match following.clone() {
-        Some(following) => Arc::new(move |worker| following.client(worker)),
+        Some(following) => Arc::new(move |slot| following.client(slot)),
         None => {
             let system = system.clone();
             let cluster = cluster.clone();
             let nodes = nodes_of_workers.clone();
-            Arc::new(move |worker| {
+            Arc::new(move |slot| {
+                let worker = slot % nodes.len();
                 system.workload_client(
                     nodes[worker],
                     cluster.address(nodes[worker]),
@@ -114,7 +111,7 @@ pub(in crate::run) async fn record(
         }
     };
     let clients = PausableClients::new(options.concurrency);
-    let mut workers = Workers::start(&clients, &factory, options.limits());
+    let mut workers = Workers::with_slots(&clients, &factory, options.limits(), &first_slots);
     tokio::select! {
         biased;
         () = async { cluster.supervise(system.before_load()).await; workers.opened().await } => {}
@@ -183,6 +180,7 @@ pub(in crate::run) async fn record(
         stop.clone(),
     );
     dispatcher.follow(following);
+    dispatcher.report_delays_to(sequence.clone());
     dispatcher.stop_at(spec.stop_at);
     if description.has_own_load() {
         dispatcher.leave_operations_open();
@@ -220,6 +218,11 @@ pub(in crate::run) async fn record(
     }
     if let Err(error) = dispatcher.record_faults(untested, &mut dispatched) {
         facts.harness_failures.push(output::chain(&error));
+    }
+    if options.is_paced() && !dispatched.interrupted && dispatched.proved.is_none() {
+        let had_no_turn = |name: &&str| dispatched.faults.iter().all(|fault| fault.kind != *name);
+        let names = options.faults.iter().map(|kind| kind.name);
+        note_left_out(options, &Vec::from_iter(names.filter(had_no_turn)));
     }
     facts.interrupted = dispatched.interrupted;
     if let Some(proved) = &dispatched.proved {
@@ -262,7 +265,7 @@ pub(in crate::run) async fn record(
             &mut dispatcher,
             options,
             waited,
-            !facts.harness_failures.is_empty(),
+            facts.harness_failures.is_empty().then_some(&dispatched.faults),
             &mut recovery,
         )
         .await
@@ -431,4 +434,16 @@ fn load_record(
 /// The faults that the scheduler begins. The tracer of a sealed world begins the others.
 fn timed(plan: &[PlannedFault]) -> Vec<PlannedFault> {
     plan.iter().filter(|planned| strike(planned).is_none()).cloned().collect()
+}
+
+fn note_left_out(options: &ResolvedRun, kinds: &[&str]) {
+    if options.spec.scenario.is_none() && !kinds.is_empty() {
+        output::note(&format!(
+            "the run is too short for {} of {} kinds of fault: {}\n\
+             hint: a longer --time-limit, or more --faults-at-once",
+            kinds.len(),
+            options.faults.len(),
+            kinds.join(", ")
+        ));
+    }
 }

@@ -2,7 +2,7 @@
 //! from the heal. Within one time limit:
 //!
 //! 1. every node answers the probe of its system;
-//! 2. a write and a read of the workload succeed;
+//! 2. a write and a read of the workload succeed, and at the end of the run service is back at its level;
 //! 3. every replica reaches the position of the most advanced one, where the system tells it;
 //! 4. at the end of the run, every service that was started again stays up.
 
@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use nemesis::plan::LEAD_IN;
+use nemesis::record::FaultRecord;
 use platform::NodeId;
 use report::results::RunFacts;
 use systems::setup::processes::is_refusal_of_sessions;
@@ -72,14 +73,14 @@ enum Outcome {
 }
 
 /// Measures the time until the system has recovered, and notes the result. `waited` of it has passed
-/// already.
+/// already. `faults` is none after a failure of the harness, which leaves only the probes.
 pub(in crate::run) async fn measure(
     system: &dyn System,
     cluster: &Cluster,
     dispatcher: &mut Dispatcher,
     options: &ResolvedRun,
     waited: Duration,
-    has_harness_failed: bool,
+    faults: Option<&[FaultRecord]>,
     recovery: &mut Recovery,
 ) -> Result<(), RunnerError> {
     let began = Instant::now();
@@ -89,12 +90,12 @@ pub(in crate::run) async fn measure(
     let limit = options.spec.recovery_limit.saturating_sub(waited);
     recovery.failures.extend(after_heal(system, cluster, options, limit).await);
     probe(system, cluster, options, limit, recovery).await;
-    let serves = recovery.failures.is_empty() && !has_harness_failed;
+    let serves = recovery.failures.is_empty() && faults.is_some();
     if serves {
         cluster.note_serving();
     }
     if serves && options.ending().is_some() {
-        final_reads::read_first(dispatcher, &options.parts, cluster.served().len()).await?;
+        final_reads::read_first(dispatcher, options, cluster.served().len()).await?;
     }
     let mut time = waited + began.elapsed();
     if serves {
@@ -104,6 +105,12 @@ pub(in crate::run) async fn measure(
         let Proved { gaps, took } = dispatcher.run_recovery(proof, limit).await?;
         recovery.failures = gaps;
         time += took;
+        if let Some(faults) = faults.filter(|_| recovery.failures.is_empty()) {
+            let left = options.recovery_limit().saturating_sub(time);
+            let Proved { gaps, took } = dispatcher.await_level(faults, left).await?;
+            recovery.failures = gaps;
+            time += took;
+        }
         if time > options.spec.recovery_limit {
             recovery.limit = options.recovery_limit();
         }
@@ -276,7 +283,7 @@ async fn probe(
 /// The operations that must succeed. The probe of a client program asks only for the status, so
 /// there each node must also serve what all nodes served at the start of the run.
 fn proof_of_service(options: &ResolvedRun, cluster: &Cluster, events: &[Event]) -> ProofOfService {
-    let proof = ProofOfService::of_parts(&options.parts);
+    let proof = ProofOfService::of_parts(&options.parts, &options.effects());
     if options.adapter.as_ref().is_none_or(|adapter| adapter.protocol().is_some()) {
         return proof;
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use nemesis::fault::{FaultKind, Requirement};
 use nemesis::faults::{MEMBERSHIP, SNAPSHOT, TRANSFER, WIPE};
-use systems::{Adapter, Operator, only_reads};
+use systems::{Adapter, Operator};
 use workloads::history::Value;
 use workloads::workload::Workload;
 
@@ -94,12 +94,14 @@ pub(super) fn check_faults(run: &ResolvedRun) -> Result<(), BadUsage> {
 
 /// The workload without the operations of `--without-operations`. It must keep a read and a write.
 pub(crate) fn without_operations(
+    description: &Adapter,
     workload: &'static Workload,
     names: Option<&str>,
 ) -> Result<&'static Workload, BadUsage> {
     let rest = check::promise::without_operations(workload, names);
+    let effects = description.effects(workload.name);
     let sides = |workload: &Workload| {
-        BTreeSet::from_iter(workload.required.iter().map(|f| only_reads(f, &Value::Null)))
+        BTreeSet::from_iter(workload.required.iter().map(|f| effects.only_reads(f, &Value::Null)))
     };
     if sides(rest) == sides(workload) && rest.required.len() >= workload.required.len().min(2) {
         return Ok(rest);

@@ -1,13 +1,20 @@
 //! Plans the faults of a run: those of its steps, or drawn ones.
 
+use std::time::Duration;
+
 use nemesis::fault::{ClusterShape, FaultKind, fault_kind};
 use nemesis::faults::trigger;
-use nemesis::plan::{PlanOptions, PlannedFault, plan};
+use nemesis::plan::{MARGIN, PlanOptions, PlannedFault, Program, paced, plan};
 use systems::seed::stream;
 
+use crate::run::spec::Ending;
 use crate::run::{RunSpec, World};
 use crate::scenario::{self, Setting, Step};
 use crate::usage::BadUsage;
+
+/// The interval of a run that has none and cannot be paced, and the shortest interval.
+const INTERVAL: Duration = Duration::from_secs(9);
+const INTERVAL_MIN: Duration = Duration::from_secs(2);
 
 pub(super) fn check_first_step(steps: &[Step]) -> Result<(), BadUsage> {
     match steps.first().filter(|step| step.names_same()) {
@@ -52,27 +59,50 @@ pub(super) fn written_plan(
     scenario::planned(steps, &setting).map_err(|error| BadUsage(error.to_string()))
 }
 
+/// Whether the options leave the times of faults to the system's reactions. The others have their own rules
+/// for these times.
+pub(super) fn allows_pace(spec: &RunSpec) -> bool {
+    spec.interval.is_zero()
+        && spec.program != Program::Swarm
+        && spec.steps.is_empty()
+        && spec.ending == Ending::None
+        && !(spec.episodes || spec.await_recovery || spec.bursts)
+}
+
+/// The interval that fits into a run; zero if none does.
+pub(super) fn default_interval(spec: &RunSpec) -> Duration {
+    let interval = INTERVAL.min(spec.time_limit.saturating_sub(MARGIN));
+    if interval < INTERVAL_MIN { Duration::ZERO } else { interval }
+}
+
 /// Draws the faults of a run.
 pub(crate) fn drawn_plan(
     faults: &[&'static FaultKind],
     spec: &RunSpec,
     seed: u64,
 ) -> Result<Vec<PlannedFault>, BadUsage> {
-    if !faults.is_empty() && spec.interval.as_secs_f64() < 2.0 {
+    let mut options = plan_options(faults, spec, seed);
+    if options.interval.is_zero() && !allows_pace(spec) {
+        options.interval = default_interval(spec);
+    }
+    if faults.is_empty() || options.interval.is_zero() {
+        return Ok(paced(&options));
+    }
+    if options.interval < INTERVAL_MIN {
         return Err(BadUsage(
-            "--interval must be at least 2s, so that a fault can act and heal\nhint: --interval 9s"
+            "--interval must be at least 2s, so that a fault can act and heal\nhint: leave --interval out"
                 .to_owned(),
         ));
     }
-    if !faults.is_empty() && spec.time_limit < spec.interval + nemesis::plan::MARGIN {
+    if spec.time_limit < options.interval + MARGIN {
         return Err(BadUsage(format!(
             "--time-limit {} leaves no room for a fault at --interval {}\n\
-             hint: a longer time limit, a shorter --interval, or --faults none",
+             hint: a longer time limit, a shorter --interval or none, or --faults none",
             humantime::format_duration(spec.time_limit),
             humantime::format_duration(spec.interval)
         )));
     }
-    Ok(plan(&plan_options(faults, spec, seed)))
+    Ok(plan(&options))
 }
 
 pub(super) fn plan_options(

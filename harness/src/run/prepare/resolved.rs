@@ -14,7 +14,9 @@ use systems::{Adapter, ReadMode, Settings, StorageMode, SystemEntry};
 use workloads::workload::Workload;
 
 use super::operation_limits::Limits;
-use super::plans::{check_first_step, drawn_plan, plan_options, written_plan};
+use super::plans::{
+    allows_pace, check_first_step, default_interval, drawn_plan, plan_options, written_plan,
+};
 use super::services::{self, fit_to_own_load};
 use super::subject::Subject;
 use crate::run::World;
@@ -28,6 +30,7 @@ use crate::scenario::{self, Scenario, Step};
 use crate::usage::{BadUsage, check_bug, unknown};
 use check::promise::{self, Part, Promise};
 use report::combined::Clients;
+use report::effects::RunEffects;
 use systems::setup::{Setup, SetupSpec, processes};
 
 /// Limits of `--rate`, in operations per second.
@@ -137,6 +140,10 @@ impl ResolvedRun {
         spec.nodes = description.fixed_nodes().unwrap_or(spec.nodes);
         if description.has_own_load() {
             fit_to_own_load(&mut spec, description)?;
+            // Test commands do not show when the system has reacted.
+            if spec.interval.is_zero() {
+                spec.interval = default_interval(&spec);
+            }
         }
         check_faults(&faults, &spec, description)?;
         if spec.world == World::Sealed {
@@ -153,6 +160,7 @@ impl ResolvedRun {
         let concurrency = parts.iter().map(|part| part.clients.workers().len()).sum();
         let seed = spec.seed.unwrap_or_else(random_seed);
         let setup = setup(&spec, description, seed, &parts, concurrency)?;
+        spec.paced |= scenario.is_none() && !faults.is_empty() && allows_pace(&spec);
         let plan = match scenario {
             Some(scenario) => written_plan(&scenario.steps, &spec, seed)?,
             None => drawn_plan(&faults, &spec, seed)?,
@@ -208,9 +216,29 @@ impl ResolvedRun {
         })
     }
 
+    /// Whether the system's reactions postpone the steps. Episodes and an ending need their planned times.
+    pub(crate) fn is_paced(&self) -> bool {
+        let has_own_times = self.spec.episodes || self.ending().is_some();
+        self.spec.paced && !has_own_times && !self.description().has_own_load()
+    }
+
     /// The description of the system, whether it is built in or a file.
     pub(crate) fn description(&self) -> Arc<Adapter> {
         self.adapter.clone().or_else(|| systems::description(self.system.name)).unwrap_or_default()
+    }
+
+    /// The effects of the operations of each workload, with those of its required functions spelt out.
+    pub(crate) fn effects(&self) -> RunEffects {
+        let description = self.description();
+        let of_part = |Part { workload, .. }: &Part| {
+            let mut effects = description.effects(workload.name).clone();
+            // The steps of a transaction decide its effect.
+            for f in workload.required.iter().filter(|f| **f != "txn") {
+                effects.of_function(f).and_then(|effect| effects.declare(f, effect));
+            }
+            (workload.name.to_owned(), effects)
+        };
+        RunEffects(self.parts.iter().map(of_part).collect())
     }
 
     /// Whether nothing is printed but results and errors.
@@ -389,8 +417,8 @@ fn workloads(spec: &RunSpec, subject: &Subject) -> Result<Vec<&'static Workload>
         if !subject.description.has_own_load() {
             promise::check_models(workload).map_err(BadUsage)?;
         }
-        workloads
-            .push(super::fit::without_operations(workload, spec.without_operations.as_deref())?);
+        let left_out = spec.without_operations.as_deref();
+        workloads.push(super::fit::without_operations(&subject.description, workload, left_out)?);
     }
     match combined::refusal(&subject.description, &workloads) {
         Some(reason) => Err(BadUsage(format!("{reason}\nhint: give each a run of its own"))),

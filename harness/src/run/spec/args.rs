@@ -111,8 +111,8 @@ pub struct RunArgs {
     #[arg(long, default_value = "60s", value_parser = duration, value_name = "TIME")]
     #[serde(serialize_with = "serialize_duration")]
     pub time_limit: Duration,
-    /// Time from the start of one fault to the start of the next
-    #[arg(long, default_value = "9s", value_parser = duration, value_name = "TIME")]
+    /// Time from the start of one fault to the start of the next; 0s for as soon as the system has reacted
+    #[arg(long, default_value = "0s", value_parser = duration, value_name = "TIME")]
     #[serde(serialize_with = "serialize_duration")]
     pub interval: Duration,
     /// Order and number of the faults
@@ -127,7 +127,8 @@ pub struct RunArgs {
     /// Operations per second over all clients, 0.001 to 1000000; 0 for as many as the system answers
     #[arg(long, default_value_t = 250.0, allow_negative_numbers = true)]
     pub rate: f64,
-    /// Number of clients, up to 10000; 0 for as many as the workload needs, and at least one for each node
+    /// Number of clients, up to 10000; 0 for as many as the workload needs, at least one for each node, and
+    /// spares for those that hang
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(0..=10_000))]
     pub concurrency: u16,
     /// Number of keys in use at the same time, 1 to 1000

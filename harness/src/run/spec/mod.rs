@@ -62,6 +62,16 @@ pub enum FinalReads {
     EachLeader,
 }
 
+/// Whether clients have spares.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
+pub(crate) enum SpareClients {
+    /// Where the workload and the other options allow them.
+    #[default]
+    Auto,
+    /// Never, as in the runs of release 801ad8fc and earlier.
+    None,
+}
+
 /// The specification of a run, with a setter for each option of the command line.
 ///
 /// Its serialised form is a map from the long names of options to their values; a missing option has
@@ -106,6 +116,14 @@ pub struct RunSpec {
     /// All later steps and the end of the run move by the same time.
     #[arg(long)]
     pub await_recovery: bool,
+    /// Let each step last until the system has reacted, and begin when it has recovered
+    ///
+    /// A run without --interval sets this for its random faults; see docs/reference/faults.md.
+    #[arg(long, hide = true)]
+    pub(crate) paced: bool,
+    /// Whether clients have spares
+    #[arg(long, hide = true, value_enum, default_value_t)]
+    pub(crate) spares: SpareClients,
     /// End the load at this time, without changing anything before it
     #[arg(long, hide = true, value_parser = crate::usage::duration)]
     pub(crate) stop_at: Option<Duration>,

@@ -13,7 +13,7 @@ use systems::setup::SetupSpec;
 use systems::{FsyncMode, ReadMode, StorageMode};
 
 use super::value::OptionValue;
-use super::{Ending, FinalReads, FirstStart, RunSpec, World};
+use super::{Ending, FinalReads, FirstStart, RunSpec, SpareClients, World};
 use crate::run::sealed_world::Observation;
 use crate::scenario::Step;
 
@@ -127,6 +127,8 @@ options! {
     "hold" hold: pub fn hold(bool);
 
     "earlier-release" earlier_release: pub(crate) fn earlier_release(bool);
+    "paced" paced: pub(crate) fn paced(bool);
+    "spares" spares: pub(crate) fn spares(SpareClients);
     "stop-at" stop_at: pub(crate) fn stop_at(Duration);
     "full-log" full_log: pub(crate) fn full_log(bool);
     "leak-clock" leak_clock: pub(crate) fn leak_clock(bool);

@@ -12,15 +12,15 @@ use futures_util::future::join_all;
 use nemesis::NodeControl;
 use platform::NodeId;
 use report::words;
-use systems::{Client, Completion, only_reads};
+use systems::{Client, Completion};
 use tokio::time::timeout;
 use workloads::checker::{Check, Verdict};
 use workloads::generator::{Generator, GeneratorOptions, Invocation};
+use workloads::history::effect::{Effect, Effects};
 use workloads::history::{Event, EventKind, Process, Value};
 
 use super::trial::Trial;
 use crate::run::phases::convergence;
-use crate::run::phases::final_reads::is_repeatable;
 
 /// Fewest operations, with which the rare functions of a workload occur too.
 const OPERATIONS_MIN: usize = 100;
@@ -35,8 +35,6 @@ const ANSWER_GRACE: Duration = Duration::from_secs(1);
 /// Most characters of a value in a message.
 const VALUE_MAX: usize = 100;
 const NO_ERROR: &str = "no error was given";
-/// The functions after which an object may look as if it had never been written.
-const REMOVALS: [&str; 3] = ["delete", "dequeue", "release"];
 
 /// The outcomes of one function.
 #[derive(Default)]
@@ -68,6 +66,7 @@ struct Worker {
 pub(super) struct Session<'a> {
     trial: &'a Trial,
     generator: Box<dyn Generator>,
+    effects: &'a Effects,
     node: NodeId,
     /// The workers that have a client on the current node.
     clients: BTreeMap<usize, Worker>,
@@ -94,6 +93,7 @@ impl<'a> Session<'a> {
         Session {
             trial,
             generator,
+            effects: trial.description.effects(options.first().workload.name),
             node: trial.first_served(),
             clients: BTreeMap::new(),
             processes: 0,
@@ -160,7 +160,7 @@ impl<'a> Session<'a> {
             let worker = count % self.trial.options.concurrency;
             let invocation = self.generator.next(worker);
             let Invocation { f, value, .. } = &invocation;
-            let stores = !only_reads(f, value) && !REMOVALS.contains(f);
+            let stores = self.effects.of(f, value).is_none_or(|effect| effect == Effect::Write);
             if self.apply(worker, invocation).await.kind == EventKind::Ok && stores {
                 self.writer = self.clients.get(&worker).map(|worker| worker.process);
                 return true;
@@ -173,12 +173,13 @@ impl<'a> Session<'a> {
     /// part of the history.
     pub(super) async fn read_state(&mut self) -> Vec<Success> {
         let options = &self.trial.options;
+        let effects = self.effects;
         let planned =
             (0..options.concurrency).flat_map(|worker| self.generator.final_operations(worker));
         let mut client = self.trial.client(self.node);
         let mut state: Vec<Success> = Vec::new();
         let began = Instant::now();
-        for invocation in planned.filter(is_repeatable) {
+        for invocation in planned.filter(|it| effects.is_plain_read(it.f, &it.value)) {
             let is_known = state.iter().any(|read| read.invocation == invocation);
             if is_known || began.elapsed() > FINAL_TIME {
                 continue;
@@ -243,7 +244,7 @@ impl<'a> Session<'a> {
         self.record(process, &invocation, invoked);
         let limit = self.trial.options.limits().total;
         let completion = complete(client.as_mut(), &invocation, limit).await;
-        let function = (invocation.f, only_reads(invocation.f, &invocation.value));
+        let function = (invocation.f, self.effects.only_reads(invocation.f, &invocation.value));
         let attempts = self.attempts.entry(function).or_default();
         if completion.kind == EventKind::Ok {
             let result = completion.value.clone();

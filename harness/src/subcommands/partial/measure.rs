@@ -17,9 +17,9 @@ const NOT_MEASURED: &str = "not measured";
 pub(super) struct Effect {
     /// The folder of the run, relative to that of the table.
     pub(super) folder: String,
-    /// The time in which no client had a success while the partition was in force, in nanoseconds.
+    /// The longest time without a successful write, as in the summary of the run, in nanoseconds.
     pub(super) without_service: u64,
-    /// Number of times that another node became the leader in that time.
+    /// Number of times that another node became the leader while the partition was in force.
     pub(super) leader_changes: u64,
     /// Number of acknowledged elements that were lost; none if the workload does not count them.
     pub(super) lost: Option<u64>,
@@ -38,10 +38,13 @@ impl Effect {
         let fault = run.faults.iter().find(|fault| fault.outcome == FaultOutcome::Installed);
         let times = fault.and_then(|fault| Some((fault.installed_time?, fault.healed_time?)));
         let Some((from, to)) = times else { return Ok(None) };
-        let share = results.availability.under_fault;
+        let figures = recorded_run::figures(&root.join(folder))?.unwrap_or_default();
+        let Some(outage) = figures.faults.iter().find_map(|fault| fault.write_outage) else {
+            return Ok(None);
+        };
         Ok(Some(Effect {
             folder: folder.to_owned(),
-            without_service: (share.windows - share.available) * results.availability.window,
+            without_service: outage.time,
             leader_changes: leader_changes(&run.facts.roles, from, to),
             lost: results.checks.iter().filter_map(lost).reduce(u64::saturating_add),
             exit_code,

@@ -3,11 +3,13 @@
 //!
 //! ```text
 //! program.rs   the program: one JSON object a line, a request and its reply
+//! concurrent.rs  a program that serves many clients
 //! messages.rs  what programs write to stderr
 //! failure.rs   the errors for a program that breaks the protocol
 //! status.rs    status requests
 //! ```
 
+mod concurrent;
 mod failure;
 mod messages;
 mod program;
@@ -27,12 +29,13 @@ use tokio::time::Instant;
 use workloads::generator::Invocation;
 use workloads::workload::{Interface, Workload};
 
+use self::concurrent::ConcurrentPrograms;
 use self::failure::ANSWERED;
 pub use self::failure::ClientFailure;
 pub(crate) use self::program::shortened;
-use self::program::{Program, ReplyKind, Request, RunContext};
+use self::program::{Program, Reply, ReplyKind, Request, RunContext};
 use self::status::StatusPrograms;
-use super::outcome::{Change, Failure, completion};
+use super::outcome::{Change, Failure, completion_by};
 use super::{
     Adapter, BoxFuture, Client, Completion, NodeStatus, Nodes, System, SystemEntry, SystemOptions,
     described,
@@ -59,18 +62,23 @@ pub(super) fn build(options: SystemOptions) -> Box<dyn System> {
 pub(crate) struct ClientPrograms {
     context: Arc<RunContext>,
     status: Arc<StatusPrograms>,
+    /// None if each client has its own program.
+    concurrent: Option<Arc<ConcurrentPrograms>>,
 }
 
 /// Time for a client program to connect, before it is started again. An interpreter may take
 /// seconds on a busy machine.
 const START_LIMIT: Duration = Duration::from_secs(30);
+const STILL_STARTING: &str = "the client program is still starting";
 /// Statuses of each node while a cluster starts, with one to spare.
 const STATUSES_OF_A_START: u32 = 4;
 
 impl ClientPrograms {
     pub(crate) fn new(adapter: &Adapter, options: &SystemOptions) -> ClientPrograms {
         let context = Arc::new(RunContext::new(adapter, options));
-        ClientPrograms { status: StatusPrograms::new(context.clone()), context }
+        let concurrent = context.is_concurrent().then(|| ConcurrentPrograms::new(context.clone()));
+        let status = StatusPrograms::new(context.clone(), concurrent.clone());
+        ClientPrograms { status, context, concurrent }
     }
 
     fn adapted(
@@ -79,6 +87,9 @@ impl ClientPrograms {
         address: SocketAddr,
         workload: &'static str,
     ) -> Box<dyn Client> {
+        if let Some(programs) = &self.concurrent {
+            return programs.client(address, workload);
+        }
         let context = self.context.clone();
         Box::new(AdaptedClient { context, node, address, workload, state: ClientState::Idle })
     }
@@ -145,6 +156,10 @@ impl System for ClientPrograms {
         self.adapted(node, address, workload.name)
     }
 
+    fn has_cheap_clients(&self) -> bool {
+        self.concurrent.is_some()
+    }
+
     fn running_version(&self, address: SocketAddr) -> BoxFuture<'_, Option<String>> {
         Box::pin(async move { self.status.reply(address).await?.version })
     }
@@ -200,7 +215,7 @@ impl AdaptedClient {
         change: &Change,
     ) -> Result<Completion, Failure> {
         let Ok(ready) = tokio::time::timeout_at(until, self.ready()).await else {
-            return Err(Failure::without_effect("the client program is still starting"));
+            return Err(Failure::without_effect(STILL_STARTING));
         };
         ready?;
         let ClientState::Runs(mut program) = std::mem::replace(&mut self.state, ClientState::Idle)
@@ -208,26 +223,32 @@ impl AdaptedClient {
             return Err(Failure::without_effect("the client program is not running"));
         };
         let f = invocation.f;
-        let request = Request::Invoke { f, key: invocation.key.as_ref(), value: &invocation.value };
+        let request = Request::of(invocation);
         change.requested();
         let Ok(reply) = tokio::time::timeout_at(until, program.ask(&request)).await else {
             program.end(&format!("no answer to `{f}` in time"));
             return Err(Failure::in_doubt("no answer in time, so the client program was ended"));
         };
-        let reply = reply.map_err(Failure::in_doubt)?;
-        let value = match (reply.kind, reply.value) {
-            (ReplyKind::Ok, Some(value)) => value,
-            (ReplyKind::Ok, None) => {
-                return Err(Failure::in_doubt(format!("{ANSWERED} {f} by `ok` without `value`")));
-            }
-            (ReplyKind::Fail | ReplyKind::Info, _) => invocation.value.clone(),
-        };
+        let completion = completion_of(invocation, reply.map_err(Failure::in_doubt)?)?;
         self.state = ClientState::Runs(program);
-        if reply.kind == ReplyKind::Fail && reply.served == Some(true) {
-            return Ok(Completion::answered_no(invocation, reply.error.unwrap_or_default()));
-        }
-        Ok(Completion { kind: reply.kind.into(), value, error: reply.error })
+        Ok(completion)
     }
+}
+
+/// Fails if the reply breaks the protocol.
+fn completion_of(invocation: &Invocation, reply: Reply) -> Result<Completion, Failure> {
+    let value = match (reply.kind, reply.value) {
+        (ReplyKind::Ok, Some(value)) => value,
+        (ReplyKind::Ok, None) => {
+            let f = invocation.f;
+            return Err(Failure::in_doubt(format!("{ANSWERED} {f} by `ok` without `value`")));
+        }
+        (ReplyKind::Fail | ReplyKind::Info, _) => invocation.value.clone(),
+    };
+    if reply.kind == ReplyKind::Fail && reply.served == Some(true) {
+        return Ok(Completion::answered_no(invocation, reply.error.unwrap_or_default()));
+    }
+    Ok(Completion { kind: reply.kind.into(), value, error: reply.error })
 }
 
 impl Client for AdaptedClient {
@@ -244,7 +265,8 @@ impl Client for AdaptedClient {
         Box::pin(async move {
             let change = Change::default();
             let applied = self.apply(invocation, Instant::now() + timeout, &change).await;
-            applied.unwrap_or_else(|failure| completion(invocation, &failure, &change))
+            let effects = self.context.effects(self.workload);
+            applied.unwrap_or_else(|failure| completion_by(effects, invocation, &failure, &change))
         })
     }
 }

@@ -13,8 +13,10 @@ use parking_lot::Mutex;
 use platform::NodeId;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
+use workloads::generator::Invocation;
+use workloads::history::effect::Effects;
 use workloads::history::{EventKind, Value};
 
 use super::failure::{ANSWERED, ENDED, NOT_OPEN, WROTE};
@@ -49,6 +51,14 @@ pub(super) enum Request<'a> {
     Invoke { f: &'a str, key: Option<&'a Value>, value: &'a Value },
     /// Asks whether the node serves, and whether it leads.
     Status,
+    /// Tells a concurrent program that a client has ended. It has no reply.
+    Close,
+}
+
+impl<'a> Request<'a> {
+    pub(super) fn of(Invocation { f, key, value }: &'a Invocation) -> Request<'a> {
+        Request::Invoke { f, key: key.as_ref(), value }
+    }
 }
 
 /// The run that the programs are started for.
@@ -87,6 +97,15 @@ impl RunContext {
             assertions: assertions::folder(adapter, options),
             started: AtomicU64::new(0),
         }
+    }
+
+    /// Whether the programs take requests with ids.
+    pub(super) fn is_concurrent(&self) -> bool {
+        self.adapter.client.concurrent
+    }
+
+    pub(super) fn effects(&self, workload: &str) -> &Effects {
+        self.adapter.effects(workload)
     }
 
     /// The workload of programs that make no operations.
@@ -177,6 +196,9 @@ impl From<ReplyKind> for EventKind {
 pub(super) struct Reply {
     #[serde(rename = "type")]
     pub(super) kind: ReplyKind,
+    /// The id of the request, from a concurrent program.
+    #[serde(default, deserialize_with = "if_it_fits")]
+    pub(super) id: Option<u64>,
     /// None if the reply has no such field, which differs from null.
     #[serde(default, deserialize_with = "present")]
     pub(super) value: Option<Value>,
@@ -217,7 +239,7 @@ pub(super) struct Program {
     name: String,
     messages: Messages,
     child: Child,
-    stream: BufReader<UnixStream>,
+    pub(super) stream: BufReader<UnixStream>,
 }
 
 impl Program {
@@ -269,25 +291,7 @@ impl Program {
         let mut line = serde_json::to_string(request)?;
         line.push('\n');
         self.stream.get_mut().write_all(line.as_bytes()).await.map_err(ended)?;
-        let mut reply = self.read_line().await?;
-        if reply.starts_with(assertions::PYTHON_BANNER) {
-            self.read_line().await?;
-            reply = self.read_line().await?;
-        }
-        serde_json::from_str(&reply).map_err(|error| {
-            let shown = shortened(reply.trim_end());
-            io::Error::other(format!("{ANSWERED} `{shown}`, which is no reply: {error}"))
-        })
-    }
-
-    async fn read_line(&mut self) -> io::Result<String> {
-        let mut line = String::new();
-        (&mut self.stream).take(LINE_BYTES_MAX).read_line(&mut line).await.map_err(ended)?;
-        if line.ends_with('\n') {
-            Ok(line)
-        } else {
-            Err(ended(io::ErrorKind::UnexpectedEof.into()))
-        }
+        read_reply(&mut self.stream).await
     }
 
     /// Ends the program, and says why.
@@ -316,7 +320,25 @@ impl Program {
     }
 }
 
-fn ended(error: io::Error) -> io::Error {
+pub(super) async fn read_reply(stream: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Reply> {
+    let mut reply = read_line(stream).await?;
+    if reply.starts_with(assertions::PYTHON_BANNER) {
+        read_line(stream).await?;
+        reply = read_line(stream).await?;
+    }
+    serde_json::from_str(&reply).map_err(|error| {
+        let shown = shortened(reply.trim_end());
+        io::Error::other(format!("{ANSWERED} `{shown}`, which is no reply: {error}"))
+    })
+}
+
+async fn read_line(stream: &mut (impl AsyncBufRead + Unpin)) -> io::Result<String> {
+    let mut line = String::new();
+    stream.take(LINE_BYTES_MAX).read_line(&mut line).await.map_err(ended)?;
+    if line.ends_with('\n') { Ok(line) } else { Err(ended(io::ErrorKind::UnexpectedEof.into())) }
+}
+
+pub(super) fn ended(error: io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{ENDED} ({error})"))
 }
 

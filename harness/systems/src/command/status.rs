@@ -1,4 +1,5 @@
-//! Status requests to client programs. Each node has a program of its own for them.
+//! Status requests to client programs. Each node has a program of its own for them, unless the
+//! programs are concurrent.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -9,6 +10,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
+use super::concurrent::ConcurrentPrograms;
 use super::failure::NOT_OK;
 use super::program::{Program, Reply, ReplyKind, Request, RunContext};
 use super::start;
@@ -16,12 +18,20 @@ use crate::{NodeStatus, STATUS_PATIENCE};
 
 /// Callers wait for this many times the slowest answer so far.
 const TIMES_SLOWEST: u32 = 4;
+const LIMIT_HINT: &str = "`status-timeout` of [client] sets the limit";
+
+/// Locked during a request, and none if no program runs.
+type Place = Arc<AsyncMutex<Option<Program>>>;
 
 /// The programs that report the status of nodes.
 pub(super) struct StatusPrograms {
     context: Arc<RunContext>,
-    /// By the address of the node; locked during a request, and none if no program runs.
-    programs: Mutex<HashMap<SocketAddr, Arc<AsyncMutex<Option<Program>>>>>,
+    concurrent: Option<Arc<ConcurrentPrograms>>,
+    /// By the address of the node.
+    programs: Mutex<HashMap<SocketAddr, Place>>,
+    /// The programs whose requests nobody waits for. One that answers may be back before a new program
+    /// has started.
+    abandoned: Mutex<HashMap<SocketAddr, Place>>,
     /// Milliseconds of the slowest answer so far.
     slowest: AtomicU64,
     /// The reason why the last request failed.
@@ -29,10 +39,15 @@ pub(super) struct StatusPrograms {
 }
 
 impl StatusPrograms {
-    pub(super) fn new(context: Arc<RunContext>) -> Arc<StatusPrograms> {
+    pub(super) fn new(
+        context: Arc<RunContext>,
+        concurrent: Option<Arc<ConcurrentPrograms>>,
+    ) -> Arc<StatusPrograms> {
         Arc::new(StatusPrograms {
             context,
+            concurrent,
             programs: Mutex::default(),
+            abandoned: Mutex::default(),
             slowest: AtomicU64::new(0),
             failure: Mutex::default(),
         })
@@ -45,9 +60,10 @@ impl StatusPrograms {
         (slowest * TIMES_SLOWEST).min(self.context.status_timeout).max(STATUS_PATIENCE)
     }
 
-    /// Gives each node with an open request a new program. The old one ends with that request.
+    /// Lets no later request wait for one that is open.
     pub(super) fn abandon_requests(&self) {
-        self.programs.lock().retain(|_, program| program.try_lock().is_ok());
+        let mut programs = self.programs.lock();
+        self.abandoned.lock().extend(programs.extract_if(|_, program| program.try_lock().is_err()));
     }
 
     pub(super) fn failure(&self) -> Option<String> {
@@ -84,35 +100,70 @@ impl StatusPrograms {
 
     async fn ask_program(
         &self,
-        mut place: OwnedMutexGuard<Option<Program>>,
+        place: OwnedMutexGuard<Option<Program>>,
         address: SocketAddr,
     ) -> Result<Reply, String> {
+        let (reply, took) = match &self.concurrent {
+            Some(programs) => self.ask_concurrent(programs, address).await?,
+            None => self.ask_own(place, address).await?,
+        };
+        let took = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
+        self.slowest.fetch_max(took, Ordering::Relaxed);
+        if reply.kind == ReplyKind::Ok {
+            return Ok(reply);
+        }
+        let reason = reply.error.as_deref().unwrap_or("gave no error");
+        Err(format!("{NOT_OK}: {reason}"))
+    }
+
+    /// The reply, and the time that it took.
+    async fn ask_concurrent(
+        &self,
+        programs: &ConcurrentPrograms,
+        address: SocketAddr,
+    ) -> Result<(Reply, Duration), String> {
+        let program = programs.running(address, self.context.first_workload()).await?;
+        let began = Instant::now();
+        let limit = self.context.status_timeout;
+        let reply = program.ask(&Request::Status, None, limit).await;
+        let reply = reply.map_err(|failure| failure.to_string())?;
+        let reply =
+            reply.ok_or_else(|| format!("no answer to `status` within {limit:?}; {LIMIT_HINT}"))?;
+        Ok((reply, began.elapsed()))
+    }
+
+    /// The same from the node's own program.
+    async fn ask_own(
+        &self,
+        mut place: OwnedMutexGuard<Option<Program>>,
+        address: SocketAddr,
+    ) -> Result<(Reply, Duration), String> {
         let mut program = match place.take() {
             Some(program) => program,
-            None => {
-                let name = format!("status of {address}");
-                let started =
-                    start(self.context.clone(), name, address, self.context.first_workload());
-                started.await.map_err(|error| error.to_string())?
-            }
+            None => self.next_program(address).await?,
         };
         let began = Instant::now();
         let limit = self.context.status_timeout;
         let Ok(reply) = tokio::time::timeout(limit, program.ask(&Request::Status)).await else {
             let reason = format!("no answer to `status` within {limit:?}");
             program.end(&reason);
-            return Err(format!(
-                "{reason}, so the client program was ended; `status-timeout` of [client] sets the limit"
-            ));
+            return Err(format!("{reason}, so the client program was ended; {LIMIT_HINT}"));
         };
         let reply = reply.map_err(|error| error.to_string())?;
-        let took = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
-        self.slowest.fetch_max(took, Ordering::Relaxed);
         *place = Some(program);
-        if reply.kind == ReplyKind::Ok {
-            return Ok(reply);
+        Ok((reply, began.elapsed()))
+    }
+
+    /// A new program or the abandoned program, whichever is ready first.
+    async fn next_program(&self, address: SocketAddr) -> Result<Program, String> {
+        let abandoned = self.abandoned.lock().remove(&address);
+        let returned = async { abandoned?.lock().await.take() };
+        let name = format!("status of {address}");
+        let started = start(self.context.clone(), name, address, self.context.first_workload());
+        tokio::select! {
+            biased;
+            Some(program) = returned => Ok(program),
+            started = started => started.map_err(|error| error.to_string()),
         }
-        let reason = reply.error.as_deref().unwrap_or("gave no error");
-        Err(format!("{NOT_OK}: {reason}"))
     }
 }

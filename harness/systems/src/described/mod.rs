@@ -421,11 +421,15 @@ impl System for Described {
         self.kept_apart(self.wire.workload_client(node, address, workload))
     }
 
+    fn has_cheap_clients(&self) -> bool {
+        // A running cluster has other users, who need connections too.
+        self.tenancy().is_none() && self.wire.has_cheap_clients()
+    }
+
     /// Where clients follow the leader, the other nodes need not take operations.
     fn serves(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
         if self.adapter.follows_leader() && self.adapter.protocol().is_some() {
-            let status = self.wire.status(address, self.wire.status_patience());
-            return Box::pin(async move { status.await.is_some() });
+            return self.wire.serves_in_role(node, address);
         }
         self.wire.serves(node, address)
     }

@@ -96,6 +96,11 @@ fn client(adapter: &Adapter) -> Result<(), Mistake> {
     };
     let reason = "client.run and client.protocol exclude each other";
     require(client.run.is_empty(), "client.protocol", reason)?;
+    require(
+        !client.concurrent,
+        "client.concurrent",
+        "it describes a client program, not a protocol",
+    )?;
     match protocol::protocol(name) {
         Some(_) => Ok(()),
         None => Err(unknown("client.protocol".to_owned(), name, protocol::names())),

@@ -40,6 +40,7 @@ use serde::Deserialize;
 use toml::Spanned;
 use workloads::generator::{Generator, GeneratorOptions};
 use workloads::history::decode_text;
+use workloads::history::effect::Effects;
 use workloads::registry;
 use workloads::workload::Workload;
 
@@ -392,6 +393,13 @@ impl Adapter {
             Some(own) => Box::new(own.generator(options)),
             None => (workload.generator)(options),
         }
+    }
+
+    /// The effects of a workload's operations.
+    #[doc(hidden)]
+    pub fn effects(&self, workload: &str) -> &Effects {
+        let own = self.facts.workloads.iter().find(|own| own.workload.name == workload);
+        own.map_or_else(|| workloads::registry::effects(workload), |own| &own.effects)
     }
 
     /// Whether it has no client, so that its own test commands or services make the load.

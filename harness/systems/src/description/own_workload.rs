@@ -8,6 +8,7 @@ use serde::Deserialize;
 use workloads::generator::GeneratorOptions;
 use workloads::generator::weighted::{Argument, WeightedGenerator, WeightedOperation};
 use workloads::history::Value;
+use workloads::history::effect::{Effect, Effects};
 use workloads::registry;
 use workloads::workload::{Expectation, Workload};
 
@@ -35,6 +36,8 @@ pub(super) struct WorkloadSection {
 #[serde(deny_unknown_fields)]
 struct OperationSection {
     f: String,
+    /// None for the default of a familiar name.
+    effect: Option<Effect>,
     weight: Option<u32>,
     value: Option<serde_json::Value>,
     #[serde(default, rename = "final")]
@@ -48,6 +51,7 @@ struct OperationSection {
 #[derive(Clone)]
 pub(super) struct OwnWorkload {
     pub(super) workload: &'static Workload,
+    pub(super) effects: Effects,
     operations: Vec<WeightedOperation>,
     is_one_object: bool,
 }
@@ -73,7 +77,14 @@ impl OwnWorkload {
             return Err(Mistake::new(field, "a built-in workload has this name; choose another"));
         }
         let mut operations = Vec::new();
+        let mut effects = Effects::default();
         for (index, operation) in section.operations.iter().enumerate() {
+            if let Some(effect) = operation.effect
+                && effects.declare(&operation.f, effect).is_some_and(|earlier| earlier != effect)
+            {
+                let reason = format!("an earlier `{}` has another effect; rename one", operation.f);
+                return Err(Mistake::new(format!("{field}.operations[{index}].effect"), reason));
+            }
             let argument = argument(operation.value.as_ref().unwrap_or(&serde_json::Value::Null))
                 .map_err(|why| {
                 Mistake::new(format!("{field}.operations[{index}].value"), why)
@@ -100,11 +111,12 @@ impl OwnWorkload {
         let workload =
             Workload::described(leak(name), leak(&section.about), required, vec![expected].leak());
         let workload = Box::leak(Box::new(workload));
-        Ok(OwnWorkload { workload, operations, is_one_object: section.one_object })
+        Ok(OwnWorkload { workload, effects, operations, is_one_object: section.one_object })
     }
 
     pub(super) fn generator(&self, options: &GeneratorOptions) -> WeightedGenerator {
         let generator = WeightedGenerator::new(options, self.operations.clone());
+        let generator = generator.with_effects(self.effects.clone());
         if self.is_one_object { generator.without_keys() } else { generator }
     }
 }

@@ -196,6 +196,8 @@ pub(crate) struct Client {
     #[serde(deserialize_with = "duration")]
     pub(crate) settle: Option<Duration>,
     pub(crate) follow_leader: bool,
+    /// Whether the program takes requests with ids and timeouts, several at a time.
+    pub(crate) concurrent: bool,
     pub(crate) services: Vec<String>,
     pub(crate) protocol: Option<String>,
     pub(crate) user: Option<String>,

@@ -163,6 +163,10 @@ struct Reached {
 }
 
 impl System for Etcd {
+    fn has_cheap_clients(&self) -> bool {
+        true
+    }
+
     fn background_clients(&self, nodes: &BTreeMap<NodeId, SocketAddr>) -> BackgroundClients {
         let mut clients = BackgroundClients::default();
         if let Some(&address) = nodes.values().next().filter(|_| self.filler > 0) {

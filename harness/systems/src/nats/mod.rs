@@ -142,6 +142,10 @@ impl System for Nats {
         Box::new(NatsClient::new(address, interface, self.read_mode, self.stream()))
     }
 
+    fn serves_in_role(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
+        self.serves(node, address)
+    }
+
     /// The node stores a message, and reports that it has caught up.
     fn serves(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
         Box::pin(async move {

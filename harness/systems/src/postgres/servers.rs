@@ -152,6 +152,10 @@ impl System for Servers {
         Box::new(PostgresClient::new(self.observer.access().clone(), address, options))
     }
 
+    fn serves_in_role(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
+        self.serves(node, address)
+    }
+
     fn serves(&self, _node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
         Box::pin(async move { self.state(address).await.is_some_and(|state| state.serves()) })
     }

@@ -93,6 +93,10 @@ impl System for Standbys {
         self.servers.client(node, address, interface)
     }
 
+    fn serves_in_role(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
+        self.serves(node, address)
+    }
+
     /// Only the current primary serves, and every standby that receives its log.
     fn serves(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
         Box::pin(async move {

@@ -106,6 +106,10 @@ impl System for RedisCluster {
         ))
     }
 
+    fn serves_in_role(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
+        self.serves(node, address)
+    }
+
     /// The node must report a complete cluster. A replica accepts no writes; it must be connected.
     fn serves(&self, _node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
         Box::pin(async move {

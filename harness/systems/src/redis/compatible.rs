@@ -88,6 +88,10 @@ impl System for Compatible {
         Box::new(RedisClient::new(access, address, interface, self.read_mode, Kind::Compatible))
     }
 
+    fn serves_in_role(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
+        self.serves(node, address)
+    }
+
     /// A primary must write and read a register, or say that writes belong to another server.
     fn serves(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
         Box::pin(async move {

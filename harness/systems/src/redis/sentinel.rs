@@ -78,6 +78,10 @@ impl System for RedisSentinel {
         ))
     }
 
+    fn serves_in_role(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
+        self.serves(node, address)
+    }
+
     fn serves(&self, _node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
         Box::pin(async move {
             let asked = async {

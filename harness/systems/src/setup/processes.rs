@@ -34,6 +34,14 @@ pub fn refusal_time(setup: &Setup) -> Duration {
     if is_small { SESSION_EXPIRY } else { Duration::ZERO }
 }
 
+/// Whether a store with this setup has too few sessions or connections for spare clients.
+#[doc(hidden)]
+pub fn lacks_room_for_spares(setup: &Setup) -> bool {
+    let is_small =
+        |limit: &&super::Parameter| setup.least(limit).is_some_and(|it| it < limit.plain[0]);
+    [&SESSIONS, &CONNECTIONS].iter().any(is_small)
+}
+
 /// Whether idle clients take all connections that a node allows, so that no operator reaches it.
 pub fn locks_out_operators(setup: &Setup) -> bool {
     setup.get(&IDLE) >= setup.get(&CONNECTIONS)

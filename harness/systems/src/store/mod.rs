@@ -91,6 +91,10 @@ impl Nodes for Store {
 }
 
 impl System for Store {
+    fn has_cheap_clients(&self) -> bool {
+        true
+    }
+
     fn refusal(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, Option<String>> {
         Box::pin(crate::register_error(node, self.client(node, address, Interface::Register)))
     }

@@ -1,7 +1,9 @@
 //! Limits on figures, such as `failover under 2s`, and their checks.
 
 mod parse;
+mod unfamiliar;
 
+use std::cell::LazyCell;
 use std::fmt;
 
 use workloads::checker::{Check, Verdict};
@@ -10,6 +12,8 @@ use super::{DueOperation, FaultFigures, Latency, Measurement, Outage, Outcome};
 use super::{Pacing, Percentile, Phase, Scope};
 use crate::results::RunInfo;
 use crate::words;
+
+const NOT_MEASURED: &str = "not measured";
 
 /// A limit on one figure of a run. It is parsed from a sentence such as `quiet p99 under 50ms`.
 #[derive(Debug, Clone, PartialEq)]
@@ -60,8 +64,12 @@ struct Judgement {
 
 impl Judgement {
     fn without_samples(reason: impl Into<String>) -> Judgement {
-        let summary = "not measured".to_owned();
+        let summary = NOT_MEASURED.to_owned();
         Judgement { verdict: Verdict::Unknown, summary, reason: Some(reason.into()) }
+    }
+
+    fn has_samples(&self) -> bool {
+        self.summary != NOT_MEASURED
     }
 }
 
@@ -113,8 +121,18 @@ impl Limit {
                 })
             }
             Rule::Failover { under, .. } => {
-                let outages = self.outages(measurement, |fault| fault.failover);
-                let mut judgement = of_outages(&outages, *under, "no such fault met a write");
+                let mut outages = self.outages(measurement, |fault| fault.failover);
+                // Without a majority a failover can only begin with the heal, and meets no limit.
+                let after_heals = self.outages(measurement, |fault| fault.write_outage_after_heal);
+                outages.extend(after_heals.into_iter().filter(|it| it.outage.at_least >= *under));
+                let lack = match self.faults(measurement).any(|fault| fault.has_no_majority) {
+                    true => {
+                        "no such fault left a healthy majority that got a write; limit `recovery` or \
+                             `write outage` instead"
+                    }
+                    false => "no such fault met a write",
+                };
+                let mut judgement = of_outages(&outages, *under, lack);
                 if judgement.verdict == Verdict::Valid && self.has_kept_leader(measurement) {
                     judgement.summary += "; no other node took over, \
                                           which only a longer fault of the leader can test";
@@ -129,6 +147,7 @@ impl Limit {
                 let outage = measurement.figures.write_outage.map(|outage| PlacedOutage {
                     outage,
                     place: format!("from {} on", words::moment(outage.start)),
+                    ended_by_heal: false,
                 });
                 of_outages(outage.as_slice(), *under, "no write was due")
             }
@@ -154,8 +173,19 @@ impl Limit {
         figure: fn(&FaultFigures) -> Option<Outage>,
     ) -> Vec<PlacedOutage> {
         let placed = |fault: &FaultFigures| {
-            let place = format!("after `{}` at {}", fault.description, words::moment(fault.start));
-            Some(PlacedOutage { outage: figure(fault)?, place })
+            let outage = figure(fault)?;
+            let is_failover_limit = matches!(self.rule, Rule::Failover { .. });
+            let (of_heal, time) = match is_failover_limit && fault.failover.is_none() {
+                true => ("the heal of ", fault.end),
+                false => ("", fault.start),
+            };
+            let place =
+                format!("after {of_heal}`{}` at {}", fault.description, words::moment(time));
+            Some(PlacedOutage {
+                outage,
+                place,
+                ended_by_heal: is_failover_limit && fault.ended_by_heal,
+            })
         };
         self.faults(measurement).filter_map(placed).collect()
     }
@@ -165,12 +195,13 @@ impl Measurement<'_> {
     /// One check for each limit among the options of the run.
     pub(crate) fn limit_checks(&self, run: &RunInfo) -> Vec<Check> {
         let mut checks: Vec<Check> = Vec::new();
+        let alternatives = LazyCell::new(|| self.alternatives());
         for text in run.options["limit"].as_array().into_iter().flatten() {
             let text = text.as_str().unwrap_or_default();
             let name = format!("limit {text}");
             if checks.iter().all(|check| check.name != name) {
                 let Judgement { verdict, summary, reason } = match text.parse::<Limit>() {
-                    Ok(limit) => limit.judge(self),
+                    Ok(limit) => limit.judge(self).unless_in_doubt(&limit, &alternatives),
                     Err(error) => Judgement::without_samples(error),
                 };
                 checks.push(Check { reason, ..Check::new(&name, verdict, summary) });
@@ -227,6 +258,8 @@ struct PlacedOutage {
     outage: Outage,
     /// Such as "after `kill n2` at 3.000 s".
     place: String,
+    /// Whether it is a failover that did not happen before the heal.
+    ended_by_heal: bool,
 }
 
 /// Judges by the worst outage. `lack` is the reason why there may be none.
@@ -237,11 +270,15 @@ fn of_outages(outages: &[PlacedOutage], under: u64, lack: &str) -> Judgement {
         _ => Verdict::Unknown,
     };
     let worst = outages.iter().max_by_key(|it| (verdict(&it.outage), it.outage.time));
-    let Some(PlacedOutage { outage, place }) = worst else {
+    let Some(PlacedOutage { outage, place, ended_by_heal }) = worst else {
         return Judgement::without_samples(lack);
     };
     let verdict = verdict(outage);
     let reason = (verdict == Verdict::Unknown).then(|| match outage.at_most {
+        None if *ended_by_heal => {
+            "only the heal ended the outage, so there was no failover; make the fault longer than the limit"
+                .to_owned()
+        }
         None => "the next fault or the end of the load cut it short".to_owned(),
         Some(at_most) => format!(
             "the operations show only that it lasted between {} and {}",

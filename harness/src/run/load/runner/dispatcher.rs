@@ -1,6 +1,7 @@
 //! The dispatcher: asks the scheduler for decisions, hands operations to workers, and records all
 //! events.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -8,7 +9,8 @@ use std::time::{Duration, Instant};
 use nemesis::Action;
 use nemesis::faults::{KILL, POWER_LOSS};
 use nemesis::record::{FaultRecord, replace_or_push};
-use report::figures::LoadRecord;
+use nemesis::sequence::Sequence;
+use report::figures::{LoadRecord, Shortfall, shortfall};
 use systems::Completion;
 
 use workloads::generator::Invocation;
@@ -18,7 +20,8 @@ use super::FailFast;
 use super::Progress;
 use super::nemesis_thread::NemesisThread;
 use super::stalls::Stalls;
-use super::worker::{WorkerGone, Workers};
+use super::worker::{Report, WorkerGone, Workers};
+use crate::failure::Failure;
 use crate::run::load::following::Following;
 use crate::run::load::recorder::{HistoryRecorder, Recorder};
 use crate::run::load::scheduler::{Decision, Scheduler};
@@ -72,8 +75,8 @@ pub struct Dispatcher {
     options: DispatcherOptions,
     scheduler: Scheduler,
     workers: Workers,
-    /// The open operation of each worker: process and invocation.
-    open: Vec<Option<(u64, Invocation)>>,
+    /// The open operation of each slot: process and invocation.
+    open: BTreeMap<usize, (u64, Invocation)>,
     history: HistoryRecorder,
     schedule: Recorder,
     stop: Stop,
@@ -85,6 +88,8 @@ pub struct Dispatcher {
     ending: Option<usize>,
     /// The nodes, after whose outages reads come first.
     cluster: Option<Arc<Cluster>>,
+    /// It hears of the delays of a paced plan.
+    sequence: Arc<Sequence>,
     /// The proof of service between episodes.
     proof_under_load: Option<Arc<ProofUnderLoad>>,
     /// Whether the main phase ends while operations are still open.
@@ -95,6 +100,8 @@ pub struct Dispatcher {
 
 /// Time for which operations still start once the fault that ends the load is in force.
 const LOAD_UNDER_ENDING: Duration = Duration::from_millis(200);
+/// Least time for which the load goes on before the level of service is judged again.
+const LEVEL_STEP: Duration = Duration::from_millis(500);
 /// Interval of the progress callback.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -102,18 +109,18 @@ impl Dispatcher {
     /// A dispatcher for these parts, which are already running.
     pub fn new(
         options: DispatcherOptions,
-        scheduler: Scheduler,
+        mut scheduler: Scheduler,
         workers: Workers,
         history: HistoryRecorder,
         schedule: Recorder,
         stop: Stop,
     ) -> Dispatcher {
-        let open = options.nodes_of_workers.iter().map(|_| None).collect();
+        scheduler.set_usual_start(workers.usual_start());
         Dispatcher {
             options,
             scheduler,
             workers,
-            open,
+            open: BTreeMap::new(),
             history,
             schedule,
             stop,
@@ -121,6 +128,7 @@ impl Dispatcher {
             following: None,
             ending: None,
             cluster: None,
+            sequence: Arc::default(),
             proof_under_load: None,
             leaves_operations_open: false,
             stop_at: None,
@@ -131,6 +139,22 @@ impl Dispatcher {
     /// Lets the workers follow the leader.
     pub(crate) fn follow(&mut self, following: Option<Arc<Following>>) {
         self.following = following;
+        let nodes = self.options.nodes_of_workers.iter().map(|name| name.clone().try_into());
+        for (worker, node) in nodes.enumerate().filter(|_| self.following.is_none()) {
+            node.into_iter().for_each(|node| self.scheduler.set_node(worker, node));
+        }
+        self.move_workers();
+    }
+
+    fn move_workers(&mut self) {
+        for (worker, node) in self.following.iter().flat_map(|it| it.nodes()).enumerate() {
+            self.scheduler.set_node(worker, node);
+        }
+    }
+
+    /// Tells this sequence when a paced plan postpones a step.
+    pub(crate) fn report_delays_to(&mut self, sequence: Arc<Sequence>) {
+        self.sequence = sequence;
     }
 
     /// Lets reads come first whenever all nodes of this cluster were down.
@@ -212,6 +236,31 @@ impl Dispatcher {
         result.map(|()| Proved { gaps: proof.gaps(), took })
     }
 
+    /// Goes on with the load until service is back at its level from before these faults, at most for
+    /// `limit`.
+    pub(crate) async fn await_level(
+        &mut self,
+        faults: &[FaultRecord],
+        limit: Duration,
+    ) -> Result<Proved, RunnerError> {
+        let mut took = Duration::ZERO;
+        loop {
+            let Some(shortfall) = shortfall(self.history.events(), faults, self.load_record())
+            else {
+                return Ok(Proved { gaps: Vec::new(), took });
+            };
+            if took >= limit || self.stop.requested() {
+                let Shortfall { error, sentence, .. } = shortfall;
+                let gap = Failure::unrecovered(None, "level", error.as_deref(), sentence);
+                return Ok(Proved { gaps: vec![gap], took });
+            }
+            let start = self.options.began.elapsed();
+            self.scheduler.resume(start, start + LEVEL_STEP.max(took / 4).min(limit - took));
+            self.drive(None, &mut Dispatched::default()).await?;
+            took += self.options.began.elapsed() - start;
+        }
+    }
+
     /// The history so far.
     pub(crate) fn events(&self) -> &[Event] {
         self.history.events()
@@ -241,6 +290,7 @@ impl Dispatcher {
     pub(crate) fn load_record(&self) -> LoadRecord {
         let mut record = self.scheduler.load_record();
         record.stalls.clone_from(&self.stalls.spans);
+        record.following = self.following.iter().flat_map(|it| it.eager_workers()).collect();
         record
     }
 
@@ -259,9 +309,10 @@ impl Dispatcher {
         let mut injects = nemesis.is_some();
         let under_load = self.proof_under_load.clone().filter(|_| nemesis.is_some());
         loop {
-            while let Some((worker, completion)) = self.workers.completion_now() {
-                self.complete(worker, completion)?;
+            while let Some((slot, report)) = self.workers.report_now() {
+                self.take_report(slot, report)?;
             }
+            self.move_workers();
             if nemesis.is_some() && self.stop.requested() && !out.interrupted {
                 out.interrupted = true;
                 self.scheduler.stop();
@@ -285,6 +336,9 @@ impl Dispatcher {
             if self.cluster.as_ref().is_some_and(|cluster| cluster.take_outage()) {
                 self.scheduler.note_restart(now);
             }
+            if let (Some(pace), Some(cluster)) = (self.scheduler.pace(), &self.cluster) {
+                pace.note_nodes(cluster.known_leaders().pop(), &cluster.known_positions(), now);
+            }
             if nemesis.is_some() && self.stop_at.take_if(|time| *time <= now).is_some() {
                 self.scheduler.stop();
             }
@@ -306,6 +360,9 @@ impl Dispatcher {
                     continue;
                 }
                 Decision::Fault(action) => {
+                    if let (Action::Install(index), Some(pace)) = (action, self.scheduler.pace()) {
+                        self.sequence.postpone_step(index, pace.delay());
+                    }
                     if let Some(nemesis) = nemesis.as_mut().filter(|_| injects) {
                         nemesis.perform(action);
                     }
@@ -315,6 +372,10 @@ impl Dispatcher {
                 Decision::Pending => progress_due,
                 Decision::Done => return Ok(()),
             };
+            for slot in self.scheduler.take_openings(now) {
+                self.following.iter().for_each(|following| following.assign(slot));
+                self.workers.open(slot)?;
+            }
             self.stalls.note_sleep(wake);
             let may_be_stopped = nemesis.is_some() && !out.interrupted;
             let nemesis_done = async {
@@ -337,13 +398,17 @@ impl Dispatcher {
                         nemesis.perform(Action::HealAll);
                     }
                 }
-                completion = self.workers.completion() => {
-                    let (worker, completion) = completion.ok_or(RunnerError::Workers)?;
-                    self.complete(worker, completion)?;
+                report = self.workers.report() => {
+                    let (slot, report) = report.ok_or(RunnerError::Workers)?;
+                    self.take_report(slot, report)?;
                 }
                 records = nemesis_done => {
                     let records = records.ok_or(RunnerError::Nemesis)?;
                     records.iter().for_each(|record| self.note_outage(record));
+                    if let Some(pace) = self.scheduler.pace() {
+                        let now = self.options.began.elapsed();
+                        records.iter().for_each(|record| pace.note_fault(record, now));
+                    }
                     self.record_faults(records, out)?;
                 }
                 () = proof_asked => {}
@@ -367,16 +432,34 @@ impl Dispatcher {
         }
     }
 
+    fn take_report(&mut self, slot: usize, report: Report) -> Result<(), RunnerError> {
+        match report {
+            Report::Opened { is_open } => {
+                self.scheduler.opened(slot, is_open, self.options.began.elapsed());
+            }
+            Report::Completed { completion, is_open } => {
+                self.complete(slot, completion)?;
+                if !is_open {
+                    self.scheduler.closed(slot);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn node_of(&self, slot: usize) -> String {
+        let nodes = &self.options.nodes_of_workers;
+        let followed = self.following.as_ref().map(|following| following.node(slot).to_string());
+        followed.unwrap_or_else(|| nodes[slot % nodes.len()].clone())
+    }
+
     fn invoke(
         &mut self,
-        worker: usize,
+        slot: usize,
         process: u64,
         invocation: Invocation,
         scheduled: Duration,
     ) -> Result<(), RunnerError> {
-        if let Some(following) = &self.following {
-            self.options.nodes_of_workers[worker] = following.node(worker).to_string();
-        }
         let time = self.now();
         let scheduled = scheduled.as_nanos() as u64;
         let event = Event {
@@ -389,7 +472,7 @@ impl Dispatcher {
             key: invocation.key.clone(),
             value: invocation.value.clone(),
             error: None,
-            node: Some(self.options.nodes_of_workers[worker].as_str().into()),
+            node: Some(self.node_of(slot).into()),
         };
         let event = self.history.append(event)?;
         if let Some(watch) = &mut self.options.fail_fast {
@@ -398,13 +481,13 @@ impl Dispatcher {
         if let Some(proof) = &self.proof_under_load {
             proof.observe_invocation(event);
         }
-        self.open[worker] = Some((process, invocation.clone()));
-        Ok(self.workers.invoke(worker, invocation)?)
+        self.open.insert(slot, (process, invocation.clone()));
+        Ok(self.workers.invoke(slot, invocation)?)
     }
 
-    fn complete(&mut self, worker: usize, completion: Completion) -> Result<(), RunnerError> {
+    fn complete(&mut self, slot: usize, completion: Completion) -> Result<(), RunnerError> {
         let (process, invocation) =
-            self.open[worker].take().expect("a completion follows an invocation");
+            self.open.remove(&slot).expect("a completion follows an invocation");
         let event = Event {
             index: 0,
             time: self.now(),
@@ -415,16 +498,16 @@ impl Dispatcher {
             key: invocation.key,
             value: completion.value,
             error: completion.error.map(Into::into),
-            node: Some(self.options.nodes_of_workers[worker].as_str().into()),
+            node: Some(self.node_of(slot).into()),
         };
         let now = self.options.began.elapsed();
         let event = self.history.append(event)?;
         if let Some(watch) = &mut self.options.fail_fast {
             watch.push(event);
         }
-        self.scheduler.completed(worker, event, now);
+        self.scheduler.completed(slot, event, now);
         if let Some(following) = &self.following {
-            following.completed(worker, event.kind);
+            following.completed(slot, event.kind);
         }
         if let Some(proof) = &self.proof_under_load {
             proof.observe(event);

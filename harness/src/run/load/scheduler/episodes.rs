@@ -68,7 +68,7 @@ impl Scheduler {
             let latest = own.iter().map(|worker| worker.latest).max().unwrap_or_default();
             let free = (0..)
                 .zip(own)
-                .filter(|(number, worker)| !worker.busy && generator.is_ready(*number));
+                .filter(|(number, worker)| !worker.is_blocked() && generator.is_ready(*number));
             if let Some((_, worker)) = free.min_by_key(|(_, worker)| worker.latest) {
                 let is_first_attempt = untried.contains(workers) && worker.latest < since;
                 worker.extra =

@@ -1,0 +1,187 @@
+//! The plan of a run without `--interval`: short faults in quick succession, most of them of the leader.
+//!
+//! Its times are the least times. The run lengthens each fault until the system has reacted, and each pause
+//! until it has recovered, so the last faults of the plan never get a turn.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::seq::SliceRandom;
+
+use super::{
+    ANOTHER_FAULT_PROBABILITY, Drawing, LEAD_IN, LEAD_OUT, PlanOptions, PlannedFault, Program,
+    ShuffledVariants,
+};
+use crate::fault::{ClusterShape, Fault, FaultKind};
+use crate::faults::{PARTITION, with_leader_in_minority};
+use crate::footprint::separate;
+use crate::sequence::EPISODE_GAP;
+
+/// Seconds for which a fault of the leader outlasts the failover. After a short time its clients still
+/// wait for it, and a longer time lets the new leader get ahead.
+const LEADER_SECONDS: Range<f64> = 0.1..0.9;
+/// Seconds for other faults, and for faults that overlap.
+const OTHER_SECONDS: Range<f64> = 1.0..2.5;
+/// Whether each of four rounds aims at the leader.
+const AIMS: [bool; 4] = [false, true, true, true];
+/// A fault of the leader follows any other fault after this pause, so that the election meets nodes that
+/// are behind. It follows this share of the faults of a leader in the same way.
+const TWICE_SHARE: f64 = 0.3;
+const TWICE_PAUSE: Duration = Duration::from_millis(50);
+/// The time that is set aside for a round, when kinds are packed so that each gets a turn.
+const ROUND: Duration = Duration::from_secs(5);
+
+/// The time without faults at the end of a run of this length.
+pub fn lead_out(time_limit: Duration) -> Duration {
+    LEAD_OUT.min(time_limit / 5)
+}
+
+/// Draws the faults of a paced run, sorted by start time. The interval of the options is not used.
+pub fn paced(options: &PlanOptions) -> Vec<PlannedFault> {
+    if options.kinds.is_empty() {
+        return Vec::new();
+    }
+    let mut drawing = Drawing::new(options);
+    let mut aimed = Vec::from_iter(options.kinds.iter().map(|kind| deck(kind, options, true)));
+    drawing.decks = options.kinds.iter().map(|kind| deck(kind, options, false)).collect();
+    let end = options.time_limit - lead_out(options.time_limit);
+    let mut start = LEAD_IN.min(options.time_limit / 4);
+    let rounds = (end - start).div_duration_f64(ROUND) as usize;
+    let mut drawn = BTreeSet::new();
+    // The first round measures a failover.
+    let mut aims = vec![true];
+    let mut was_aimed = false;
+    for round in 0.. {
+        if aims.is_empty() {
+            aims = AIMS.to_vec();
+            aims.shuffle(&mut drawing.rng);
+        }
+        let kinds = drawing.kinds_of_round(&mut drawn, rounds.saturating_sub(round).max(1));
+        let is_aimed = aims.pop() == Some(true) && !aimed[kinds[0]].variants.is_empty();
+        let mut faults = Vec::new();
+        for (position, &kind) in kinds.iter().enumerate() {
+            let decks = if is_aimed && position == 0 { &mut aimed } else { &mut drawing.decks };
+            faults.push((decks[kind].kind, decks[kind].draw(&mut drawing.rng)));
+        }
+        let is_short = is_aimed && kinds.len() == 1;
+        let seconds = if is_short { LEADER_SECONDS } else { OTHER_SECONDS };
+        let length = Duration::from_secs_f64(drawing.rng.random_range(seconds));
+        if round > 0 {
+            let may_follow = is_short && !options.keep_quorum;
+            start += match may_follow && (!was_aimed || drawing.rng.random_bool(TWICE_SHARE)) {
+                true => TWICE_PAUSE,
+                false => EPISODE_GAP.mul_f64(drawing.rng.random_range(1.0..1.3)),
+            };
+        }
+        let mut stop = start + length;
+        if stop > end && round > 0 {
+            break;
+        }
+        stop = stop.min(end);
+        if let [(kind, fault)] = &mut faults[..]
+            && !is_aimed
+            && let Some(staged) = drawing.staged(kind, end - start)
+        {
+            stop = stop.max(start + staged.length_min().unwrap_or_default());
+            *fault = staged;
+        }
+        let planned =
+            |(kind, fault)| PlannedFault { start, stop, kind, fault, seed: drawing.rng.random() };
+        let faults = faults.into_iter().map(planned).collect();
+        drawing.faults.extend(separate(faults, usize::from(options.nodes)));
+        start = stop;
+        was_aimed = is_short;
+    }
+    drawing.faults
+}
+
+/// The variants of a kind that aim at the leader, or its other variants. A kind with only the former has
+/// them in both decks.
+fn deck(kind: &'static FaultKind, options: &PlanOptions, is_aimed: bool) -> ShuffledVariants {
+    let mut deck = ShuffledVariants::new(kind, options, |fault| fault.length_min().is_none());
+    if *kind == PARTITION {
+        deck.variants.extend(with_leader_in_minority(shape(options)));
+    }
+    let fits = |fault: &Arc<dyn Fault>| fault.variant().contains("leader") == is_aimed;
+    if is_aimed || deck.variants.iter().any(fits) {
+        deck.variants.retain(fits);
+    }
+    deck
+}
+
+fn shape(options: &PlanOptions) -> ClusterShape {
+    ClusterShape { nodes: options.nodes, keep_quorum: options.keep_quorum }
+}
+
+impl Drawing<'_> {
+    /// Kinds that have not occurred yet take precedence, if need be as further faults of the round.
+    fn kinds_of_round(&mut self, drawn: &mut BTreeSet<usize>, rounds_left: usize) -> Vec<usize> {
+        let another = match self.options.program {
+            Program::Single => 0.0,
+            Program::Mix | Program::Swarm => ANOTHER_FAULT_PROBABILITY,
+        };
+        let mut kinds = Vec::new();
+        while let Some(kind) = self.next_kind(&kinds, drawn, rounds_left, another) {
+            kinds.push(kind);
+        }
+        kinds
+    }
+
+    /// Sometimes a staged variant of the kind, if it has one that fits into this time.
+    fn staged(&mut self, kind: &FaultKind, room: Duration) -> Option<Arc<dyn Fault>> {
+        let mut variants = (kind.variants)(shape(self.options));
+        variants.retain(|fault| fault.length_min().is_some_and(|length| length <= room));
+        variants.shuffle(&mut self.rng);
+        variants.pop().filter(|_| self.rng.random_bool(super::STAGED_SHARE))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fault::FAULTS;
+    use crate::faults::{KILL, PAUSE};
+    use crate::plan::left_out;
+
+    fn options(kinds: &[&'static FaultKind], seconds: u64, seed: u64) -> PlanOptions {
+        PlanOptions {
+            kinds: kinds.to_vec(),
+            interval: Duration::ZERO,
+            time_limit: Duration::from_secs(seconds),
+            nodes: 5,
+            keep_quorum: false,
+            program: Program::Mix,
+            at_once_max: 2,
+            seed,
+        }
+    }
+
+    #[test]
+    fn most_faults_hit_the_leader_some_twice_in_a_row_and_some_one_way() {
+        for seed in 0..20 {
+            let plan = paced(&options(&[&PARTITION], 60, seed));
+            let with = |word| plan.iter().filter(|it| it.fault.variant().contains(word)).count();
+            assert!(2 * with("leader") > plan.len() && with("leader, incoming") > 0, "seed {seed}");
+            assert!(plan.windows(2).all(|pair| pair[0].stop < pair[1].start));
+        }
+        let plan = paced(&options(&[&PARTITION], 600, 1));
+        assert!(plan.windows(2).any(|pair| pair[1].start - pair[0].stop == TWICE_PAUSE));
+    }
+
+    #[test]
+    fn every_kind_fits_into_a_run_of_any_length() {
+        for (&kind, seconds) in FAULTS.iter().zip([1, 4, 60].into_iter().cycle()) {
+            let options = options(&[kind], seconds, 1);
+            let plan = paced(&options);
+            let is_within = |it: &PlannedFault| it.start < it.stop && it.stop < options.time_limit;
+            assert!(!plan.is_empty() && plan.iter().all(is_within), "{kind:?}");
+        }
+        for seed in 0..50 {
+            let options = options(&[&PARTITION, &KILL, &PAUSE], 15, seed);
+            assert_eq!(left_out(&options, &paced(&options)), [""; 0], "seed {seed}");
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! The reads or the writes of one worker with spares, within their [`Allowance`].
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use workloads::generator::Invocation;
+
+use super::BACKLOG_MAX;
+use super::slots::Sent;
+use crate::run::load::spares::Allowance;
+
+/// An operation that was generated and not sent yet.
+pub(super) struct Waiting {
+    pub(super) invocation: Invocation,
+    pub(super) due: Duration,
+    /// Whether it is a read in place of another operation; see `first_reads`.
+    pub(super) is_first_read: bool,
+    /// Whether it could not be sent at once.
+    pub(super) is_held: bool,
+}
+
+pub(super) struct Flow {
+    allowance: Allowance,
+    /// Probes are due at this time, plus multiples of their gap. It differs between the workers, so that
+    /// together they probe evenly.
+    phase: Duration,
+    open: usize,
+    /// The numbers of the latest operations after the last answer; at most a burst.
+    unanswered: VecDeque<u64>,
+    last_sent: Duration,
+    /// The operations of at most [`BACKLOG_MAX`].
+    waiting: VecDeque<Waiting>,
+    /// The time since which operations have had to wait.
+    held_since: Option<Duration>,
+}
+
+impl Flow {
+    /// `share` is the position of the worker among all workers, from 0 to 1.
+    pub(super) fn new(allowance: Allowance, share: f64) -> Flow {
+        Flow {
+            allowance,
+            phase: allowance.probe_gap.mul_f64(share),
+            open: 0,
+            unanswered: VecDeque::new(),
+            last_sent: Duration::ZERO,
+            waiting: VecDeque::new(),
+            held_since: None,
+        }
+    }
+
+    pub(super) fn burst(&self) -> usize {
+        self.allowance.burst
+    }
+
+    pub(super) fn unanswered(&self) -> usize {
+        self.unanswered.len()
+    }
+
+    fn is_probing(&self) -> bool {
+        self.unanswered.len() >= self.allowance.burst
+    }
+
+    /// The time from which it may send an operation; none until one completes.
+    pub(super) fn free_from(&self) -> Option<Duration> {
+        let gap = self.allowance.probe_gap;
+        let next_probe = || {
+            let passed = (self.last_sent + gap - self.phase).as_nanos() / gap.as_nanos();
+            self.phase + Duration::from_nanos((passed * gap.as_nanos()) as u64)
+        };
+        (self.open < self.allowance.open_max)
+            .then(|| if self.is_probing() { next_probe() } else { Duration::ZERO })
+    }
+
+    /// The due time of the operation that is next.
+    pub(super) fn next_due(&self) -> Option<Duration> {
+        self.waiting.front().map(|next| next.due)
+    }
+
+    pub(super) fn push(&mut self, operation: Waiting) {
+        if operation.is_held {
+            self.held_since.get_or_insert(operation.due);
+        }
+        self.waiting.push_back(operation);
+    }
+
+    pub(super) fn pop(&mut self) -> Option<Waiting> {
+        let next = self.waiting.pop_front();
+        if self.waiting.is_empty() && !self.is_probing() {
+            self.held_since = None;
+        }
+        next
+    }
+
+    /// Takes out all operations but the newest, once they have been held up for too long.
+    pub(super) fn take_overdue(&mut self, now: Duration) -> impl Iterator<Item = Waiting> {
+        let is_overdue = self.held_since.is_some_and(|since| now > since + BACKLOG_MAX);
+        let count = if is_overdue { self.waiting.len().saturating_sub(1) } else { 0 };
+        self.waiting.drain(..count)
+    }
+
+    pub(super) fn take_all(&mut self) -> impl Iterator<Item = Waiting> {
+        self.held_since = None;
+        self.waiting.drain(..)
+    }
+
+    pub(super) fn sent(&mut self, Sent { number, time, .. }: Sent) {
+        self.open += 1;
+        self.last_sent = time;
+        if self.is_probing() {
+            self.unanswered.pop_front();
+        }
+        self.unanswered.push_back(number);
+    }
+
+    pub(super) fn completed(&mut self, sent: Sent, has_timed_out: bool) {
+        self.open -= 1;
+        if !(has_timed_out && self.allowance.counts_timeouts) {
+            self.answered(sent.number);
+        }
+    }
+
+    /// Notes an answer of its node. Older operations that are still open say nothing about that node now.
+    pub(super) fn answered(&mut self, number: u64) {
+        self.unanswered.retain(|unanswered| *unanswered > number);
+    }
+
+    /// Forgets the operations at a node that the worker has left.
+    pub(super) fn move_on(&mut self) {
+        self.open = 0;
+        self.unanswered.clear();
+    }
+}
