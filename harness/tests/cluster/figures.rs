@@ -120,7 +120,7 @@ fn service_must_return_to_its_level() {
 fn the_timeout_does_not_shape_the_figures() {
     let measure = |timeout: &str| {
         let options = format!(
-            "--nodes=3; --rate=100; --time-limit=20s; --step=3s for 5s: kill n3; --operation-timeout={timeout}"
+            "--nodes=3; --keys=3; --rate=100; --time-limit=14s; --step=3s for 5s: kill n3; --operation-timeout={timeout}"
         );
         let figures = figures(&run("loses", &options, 0));
         let measured = [
@@ -131,9 +131,12 @@ fn the_timeout_does_not_shape_the_figures() {
         println!("timeout {timeout}: failover, recovery and availability are {measured:.3?}");
         measured
     };
-    for measured in ["300ms", "2s", "5s"].map(measure) {
-        for (measured, truth) in measured.into_iter().zip([3.0, 3.0, 14.0 / 20.0]) {
-            assert!((measured - truth).abs() <= 0.1 * truth, "{measured} is not near {truth}");
-        }
+    let all = ["300ms", "2s", "5s"].map(measure);
+    for (position, truth) in [3.0, 3.0, 8.0 / 14.0].into_iter().enumerate() {
+        let values = all.map(|measured| measured[position]);
+        let least = values.into_iter().fold(f64::MAX, f64::min);
+        assert!(values.iter().all(|value| *value <= 1.1 * least), "{values:?} differ");
+        // The end of an outage shows only in the next probe.
+        assert!((least - truth).abs() <= 0.15 * truth, "{least} is not near {truth}");
     }
 }

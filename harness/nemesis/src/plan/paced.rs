@@ -22,7 +22,7 @@ use crate::sequence::EPISODE_GAP;
 
 /// Seconds for which a fault of the leader outlasts the failover. After a short time its clients still
 /// wait for it, and a longer time lets the new leader get ahead.
-const LEADER_SECONDS: Range<f64> = 0.1..0.9;
+const LEADER_SECONDS: Range<f64> = 0.05..0.8;
 /// Seconds for other faults, and for faults that overlap.
 const OTHER_SECONDS: Range<f64> = 1.0..2.5;
 /// Whether each of four rounds aims at the leader.
@@ -31,6 +31,7 @@ const AIMS: [bool; 4] = [false, true, true, true];
 /// are behind. It follows this share of the faults of a leader in the same way.
 const TWICE_SHARE: f64 = 0.3;
 const TWICE_PAUSE: Duration = Duration::from_millis(50);
+const LEADER_CUT_OFF: &str = "leader, both";
 /// The time that is set aside for a round, when kinds are packed so that each gets a turn.
 const ROUND: Duration = Duration::from_secs(5);
 
@@ -65,6 +66,11 @@ pub fn paced(options: &PlanOptions) -> Vec<PlannedFault> {
         for (position, &kind) in kinds.iter().enumerate() {
             let decks = if is_aimed && position == 0 { &mut aimed } else { &mut drawing.decks };
             faults.push((decks[kind].kind, decks[kind].draw(&mut drawing.rng)));
+        }
+        if round == 0 && is_aimed {
+            // The first wait is the longest, so its fault must be one that any system notices.
+            let two_way = aimed[kinds[0]].variants.iter().find(|it| it.variant() == LEADER_CUT_OFF);
+            faults[0].1 = two_way.unwrap_or(&faults[0].1).clone();
         }
         let is_short = is_aimed && kinds.len() == 1;
         let seconds = if is_short { LEADER_SECONDS } else { OTHER_SECONDS };
@@ -166,6 +172,7 @@ mod tests {
             let with = |word| plan.iter().filter(|it| it.fault.variant().contains(word)).count();
             assert!(2 * with("leader") > plan.len() && with("leader, incoming") > 0, "seed {seed}");
             assert!(plan.windows(2).all(|pair| pair[0].stop < pair[1].start));
+            assert_eq!(plan[0].fault.variant(), LEADER_CUT_OFF);
         }
         let plan = paced(&options(&[&PARTITION], 600, 1));
         assert!(plan.windows(2).any(|pair| pair[1].start - pair[0].stop == TWICE_PAUSE));

@@ -38,8 +38,8 @@ pub struct Asked {
 type Spans = BTreeMap<String, Vec<Range<u64>>>;
 
 impl Asked {
-    pub(super) fn new(
-        operations: &[DueOperation<'_>],
+    pub(super) fn new<'s, 'a: 's>(
+        operations: impl Iterator<Item = &'s DueOperation<'a>> + Clone,
         faults: &[FaultFigures],
         roles: &[RoleSample],
     ) -> Asked {
@@ -54,7 +54,7 @@ impl Asked {
         Asked {
             leader_changes: has_leader.then(|| elections(roles).len() as u64),
             deposed_leaders: count(
-                operations,
+                operations.clone(),
                 deposed(faults, if has_leader { roles } else { &[] }),
             ),
             hit_nodes: count(operations, hit),
@@ -86,7 +86,10 @@ fn deposed(faults: &[FaultFigures], roles: &[RoleSample]) -> Spans {
     spans
 }
 
-fn count(operations: &[DueOperation<'_>], mut spans: Spans) -> Sent {
+fn count<'s, 'a: 's>(
+    operations: impl Iterator<Item = &'s DueOperation<'a>>,
+    mut spans: Spans,
+) -> Sent {
     for spans in spans.values_mut() {
         spans.sort_by_key(|span| span.start);
         // Each span also covers the rest of the earlier spans.
@@ -95,7 +98,7 @@ fn count(operations: &[DueOperation<'_>], mut spans: Spans) -> Sent {
         }
     }
     let mut sent = Sent::default();
-    for operation in operations.iter().filter(|it| it.outcome != Outcome::Dropped) {
+    for operation in operations.filter(|it| it.outcome != Outcome::Dropped) {
         let Some(spans) = operation.node.and_then(|node| spans.get(node)) else { continue };
         let begun = &spans[..spans.partition_point(|span| span.start <= operation.sent)];
         if begun.last().is_some_and(|span| operation.sent < span.end) {

@@ -10,6 +10,7 @@ use workloads::history::effect::Effect;
 use workloads::history::{Event, EventKind};
 
 use super::load_record::overlap;
+use super::outages::first_start;
 use super::{LoadRecord, Recording};
 use crate::combined::PARTS;
 use crate::effects::RunEffects;
@@ -90,8 +91,8 @@ impl DueOperation<'_> {
 pub(super) struct Due<'a> {
     /// In the order of their due times.
     pub(super) operations: Vec<DueOperation<'a>>,
-    /// The number of operations that say nothing about the system, because the harness was stalled.
-    pub(super) left_out: u64,
+    /// The operations whose times say nothing about the system, because the harness was stalled.
+    pub(super) left_out: Vec<DueOperation<'a>>,
 }
 
 /// `reads` are unfamiliar functions that count as reads.
@@ -107,13 +108,10 @@ pub(super) fn operations<'a>(
         let meets = |pause: &Range<u64>| pause.start <= operation.end && operation.due < pause.end;
         pauses.get(&operation.client).is_none_or(|pauses| !pauses.iter().any(meets))
     });
-    let mut left_out = 0;
-    operations.retain(|operation| {
-        let DueOperation { due, end, count, .. } = *operation;
-        let is_stalled = load.stalled(due..due + 1) > 0 || 2 * load.stalled(due..end) > end - due;
-        left_out += if is_stalled { count } else { 0 };
-        !is_stalled
-    });
+    let left_out =
+        Vec::from_iter(operations.extract_if(.., |&mut DueOperation { due, end, .. }| {
+            load.stalled(due..due + 1) > 0 || 2 * load.stalled(due..end) > end - due
+        }));
     operations.sort_by_key(|operation| operation.due);
     remove_starts_of_clients(&mut operations, load);
     // Without the number of clients, the operation that another waited for is not known.
@@ -219,6 +217,13 @@ fn presumed_refusals(recording: Recording<'_>) -> BTreeSet<&str> {
     }
     let of_others = BTreeSet::from_iter(of_others.into_iter().map(without_numbers));
     of_cas.retain(|error| !of_others.contains(&without_numbers(error)));
+    // Once the healthy system has shown its "no", an error that only comes later is something else.
+    let first_fault = first_start(recording.faults);
+    let healthy = recording.events.iter().take_while(|event| event.time < first_fault);
+    let errors =
+        healthy.filter_map(|event| event.error.as_deref().filter(|it| of_cas.contains(it)));
+    let usual = BTreeSet::from_iter(errors.map(without_numbers));
+    of_cas.retain(|error| usual.is_empty() || usual.contains(&without_numbers(error)));
     of_cas
 }
 

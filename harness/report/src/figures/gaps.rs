@@ -95,11 +95,14 @@ fn gap(load: &LoadRecord, span: Range<u64>, attempts: &[&DueOperation<'_>]) -> O
     let unasked = last_failure.unwrap_or(span.start);
     let starting = success.map_or(0, |write| write.start_of_client).min(awaited_from - unasked);
     let stalled = load.stalled(unasked..span.end);
+    // Failures at the old leader say nothing about a new leader that nobody asks.
+    let moving = load.moving(span.clone());
     let length = span.end - span.start;
     Outage {
         start: span.start,
-        time: length.saturating_sub(stalled + starting),
-        at_least: (failed_until - first_attempt + span.end - awaited_from).saturating_sub(stalled),
+        time: length.saturating_sub(stalled + starting.max(moving)),
+        at_least: (failed_until - first_attempt + span.end - awaited_from)
+            .saturating_sub(stalled + load.moving(first_attempt..failed_until)),
         at_most: Some(length),
     }
 }

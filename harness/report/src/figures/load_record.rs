@@ -79,6 +79,9 @@ pub struct LoadRecord {
     /// The clients that move to a new leader as soon as it is known.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub following: Vec<usize>,
+    /// The times in which no client could ask a new leader yet. They follow from the history.
+    #[serde(skip)]
+    pub(crate) moves: Vec<Range<u64>>,
     /// The times in which the harness itself did not run although it had work, in order.
     pub stalls: Vec<Range<u64>>,
     /// The time at which each episode was due; empty without `--episodes`.
@@ -118,6 +121,11 @@ impl LoadRecord {
     /// The part of `span` in which the harness was stalled.
     pub(super) fn stalled(&self, span: Range<u64>) -> u64 {
         overlap(&self.stalls, span)
+    }
+
+    /// The part of `span` in which the clients were on their way to a new leader.
+    pub(super) fn moving(&self, span: Range<u64>) -> u64 {
+        overlap(&self.moves, span)
     }
 
     /// The number of reads or writes that a client sends side by side; none if it has no spares.

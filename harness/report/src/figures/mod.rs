@@ -27,6 +27,7 @@ mod level;
 mod limits;
 mod load_record;
 mod majority;
+mod moves;
 mod notes;
 mod outages;
 mod percentile;
@@ -153,11 +154,16 @@ impl<'a> Measurement<'a> {
     }
 
     /// `reads` are unfamiliar functions that count as reads.
-    fn with_reads(recording: Recording<'a>, load: LoadRecord, reads: &[&str]) -> Measurement<'a> {
+    fn with_reads(
+        recording: Recording<'a>,
+        mut load: LoadRecord,
+        reads: &[&str],
+    ) -> Measurement<'a> {
         let due::Due { mut operations, left_out } = due::operations(recording, &load, reads);
+        load.moves = moves::to_new_leaders(&load, &operations, &recording.facts.roles);
         let faults = outages::of_faults(recording, &load, &operations);
         let write_outage = outages::of_run(&load, &operations);
-        let asked = Asked::new(&operations, &faults, &recording.facts.roles);
+        let asked = Asked::new(operations.iter().chain(&left_out), &faults, &recording.facts.roles);
         // The operations of a recovery crowd around its end, so they would distort every share.
         operations.retain(|operation| load.added.binary_search(&operation.due).is_err());
         let situations = phases::assign(&mut operations, &faults, recording.faults, &load);
@@ -176,6 +182,7 @@ impl<'a> Measurement<'a> {
         let client_load = client_load::assess(&mut operations, &situations, &load);
         let mut measurement =
             Measurement { figures, operations, situations, recording, load, client_load };
+        let left_out = left_out.iter().map(|operation| operation.count).sum();
         measurement.figures.notes = notes::notes(&measurement, left_out, dropped_sometime);
         measurement
     }

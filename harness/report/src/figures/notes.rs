@@ -1,5 +1,7 @@
 //! Says where the harness, and not the system, has shaped the figures.
 
+use std::collections::BTreeSet;
+
 use super::{Measurement, Pacing};
 use crate::words;
 
@@ -7,6 +9,8 @@ use crate::words;
 const ERROR_MAX: usize = 80;
 /// The share of their time from which busy clients make about one operation in six wait.
 const CLIENT_LOAD_NOTED: f64 = 0.3;
+/// The wait for a new leader's clients from which it shows in a failover, in nanoseconds.
+const MOVE_NOTED: u64 = 500_000_000;
 
 pub(super) fn notes(
     measurement: &Measurement<'_>,
@@ -29,6 +33,25 @@ pub(super) fn notes(
              of {}, so operations queue in the harness; raise --concurrency or lower --rate",
             100.0 * measurement.client_load,
             words::counted(load.clients as u64, "client"),
+        ));
+    }
+    if let Some(longest) =
+        load.moves.iter().map(|it| it.end - it.start).max().filter(|it| *it > MOVE_NOTED)
+    {
+        notes.push(format!(
+            "clients needed up to {} to start at a new leader, which the figures leave out; a client \
+             program with `concurrent = true` is ready at once",
+            words::duration(longest),
+        ));
+    }
+    let unfamiliar = measurement.operations.iter().filter(|it| it.is_unfamiliar);
+    let names = Vec::from_iter(
+        BTreeSet::from_iter(unfamiliar.map(|it| it.f)).iter().map(|f| format!("`{f}`")),
+    );
+    if !names.is_empty() && load.pacing != Pacing::Commands {
+        notes.push(format!(
+            "operations without an `effect` count as writes: {}",
+            words::shorten(&words::list(&names), ERROR_MAX),
         ));
     }
     match load.pacing {

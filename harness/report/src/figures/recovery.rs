@@ -137,8 +137,9 @@ impl<'s, 'a> Recoveries<'s, 'a> {
             None if self.load.needs_operator && held_by.is_none() => end,
             None => heal,
         };
-        let at_least = failed_until.saturating_sub(start);
-        let time = (end - start).saturating_sub(self.load.stalled(failed_until..end));
+        let at_least = failed_until.saturating_sub(start + self.load.moving(start..failed_until));
+        let unseen = self.load.stalled(failed_until..end) + self.load.moving(start..end);
+        let time = (end - start).saturating_sub(unseen);
         Outage { start, time, at_least, at_most: held_by.map(|end| end - start) }
     }
 

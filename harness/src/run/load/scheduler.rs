@@ -173,6 +173,9 @@ pub struct Scheduler {
     sent: u64,
     /// The time of the latest decision.
     now: Duration,
+    /// The number of faults that the nemesis was told to install and not to heal, and the latest heal.
+    active_faults: usize,
+    last_heal: Duration,
     /// None for a plan with fixed times.
     pace: Option<Pace>,
     /// None once the main phase is stopped.
@@ -219,7 +222,12 @@ impl Scheduler {
             workers.extend(source.workers.clone().map(|worker| Worker {
                 source: position,
                 node: None,
-                slots: Slots::new(worker, options.concurrency, slots_max),
+                slots: Slots::new(
+                    worker,
+                    options.concurrency,
+                    slots_max,
+                    source.spares.is_some_and(|it| it.open_on_demand),
+                ),
                 flows: allowances.iter().map(|it| Flow::new(*it, share(worker))).collect(),
                 start: source.gap.mul_f64(rng.random_range(0.0..1.0)),
                 latest: Duration::ZERO,
@@ -245,6 +253,8 @@ impl Scheduler {
             usual_start: Duration::ZERO,
             sent: 0,
             now: Duration::ZERO,
+            active_faults: 0,
+            last_heal: Duration::ZERO,
             pace: None,
             timetable: Some(Timetable::default()),
             writes_from: Duration::MAX,
@@ -299,9 +309,17 @@ impl Scheduler {
         self.workers.iter().map(|worker| worker.slots.len()).collect()
     }
 
+    /// Whether each worker has spares.
+    pub(crate) fn have_spares(&self) -> Vec<bool> {
+        self.workers.iter().map(Worker::has_spares).collect()
+    }
+
     /// Sets the time that the slowest of those slots needed to open.
     pub(crate) fn set_usual_start(&mut self, time: Duration) {
         self.usual_start = time;
+        self.workers
+            .iter_mut()
+            .for_each(|worker| worker.slots.opens_on_demand &= time < slots::DEMAND);
     }
 
     /// The slots whose clients must open now. Each stays out of use until [`Scheduler::opened`].
@@ -499,6 +517,11 @@ impl Scheduler {
             if let (Some((planned, _)), Some(pace)) = (self.actions.pop_front(), &mut self.pace) {
                 pace.begin(planned, action, time);
             }
+            self.active_faults = match action {
+                Action::Install(_) => self.active_faults + 1,
+                Action::Heal(_) => self.active_faults.saturating_sub(1),
+                Action::HealAll => 0,
+            };
             return Decision::Fault(action);
         }
         let next_action = front.map(|(time, _)| time);

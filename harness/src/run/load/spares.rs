@@ -20,7 +20,7 @@ use workloads::workload::{Expectation, Interface};
 
 use crate::run::combined;
 use crate::run::prepare::resolved::ResolvedRun;
-use crate::run::spec::SpareClients;
+use crate::run::spec::{SpareClients, World};
 
 /// The limit on one client's reads, or on its writes.
 #[derive(Debug, Clone, Copy)]
@@ -63,6 +63,8 @@ pub(super) struct Spares {
     pub(super) reads: Allowance,
     pub(super) writes: Allowance,
     pub(super) timeout: Duration,
+    /// In a sealed world a process costs much real time to start, but usually no virtual time.
+    pub(super) open_on_demand: bool,
 }
 
 impl Spares {
@@ -85,7 +87,11 @@ impl Spares {
             if has_cheap_clients && scaled.open_max > COSTLY.open_max { scaled } else { COSTLY }
         };
         let writes = if is_searched(part) { SEARCHED_WRITES } else { scaled(CHEAP_WRITES) };
-        has_spares.then(|| Spares::new(scaled(CHEAP_READS), writes, spec.operation_timeout))
+        let open_on_demand = spec.world == World::Sealed && !has_cheap_clients;
+        has_spares.then(|| Spares {
+            open_on_demand,
+            ..Spares::new(scaled(CHEAP_READS), writes, spec.operation_timeout)
+        })
     }
 
     /// Spreads the probes over the timeout, so that a process is free for each.
@@ -94,7 +100,7 @@ impl Spares {
             probe_gap: it.probe_gap.max(timeout / (it.open_max - it.burst) as u32),
             ..it
         };
-        Spares { reads: spread(reads), writes: spread(writes), timeout }
+        Spares { reads: spread(reads), writes: spread(writes), timeout, open_on_demand: false }
     }
 }
 

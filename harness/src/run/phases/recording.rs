@@ -91,7 +91,7 @@ pub(in crate::run) async fn record(
     // The promises of local reads hold for a client that stays with its node.
     let follows = description.follows_leader() && spec.read_mode == ReadMode::Linearizable;
     let following = follows.then(|| {
-        let has_spares = first_slots.iter().map(|count| *count > 1).collect();
+        let has_spares = scheduler.have_spares();
         Arc::new(Following::new(cluster.clone(), system.clone(), workloads.clone(), has_spares))
     });
     let factory: ClientFactory = match following.clone() {

@@ -1,10 +1,9 @@
 //! Status requests to client programs. Each node has a program of its own for them, unless the
 //! programs are concurrent.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -16,8 +15,10 @@ use super::program::{Program, Reply, ReplyKind, Request, RunContext};
 use super::start;
 use crate::{NodeStatus, STATUS_PATIENCE};
 
-/// Callers wait for this many times the slowest answer so far.
+/// Callers wait for this many times the usual answer of the slowest node.
 const TIMES_SLOWEST: u32 = 4;
+/// The usual answer is the median of so many, because one answer may have waited for a paused node.
+const ANSWERS_KEPT: usize = 3;
 const LIMIT_HINT: &str = "`status-timeout` of [client] sets the limit";
 
 /// Locked during a request, and none if no program runs.
@@ -32,8 +33,8 @@ pub(super) struct StatusPrograms {
     /// The programs whose requests nobody waits for. One that answers may be back before a new program
     /// has started.
     abandoned: Mutex<HashMap<SocketAddr, Place>>,
-    /// Milliseconds of the slowest answer so far.
-    slowest: AtomicU64,
+    /// The times that the latest answers of each node took.
+    answers: Mutex<HashMap<SocketAddr, VecDeque<Duration>>>,
     /// The reason why the last request failed.
     failure: Mutex<Option<String>>,
 }
@@ -48,7 +49,7 @@ impl StatusPrograms {
             concurrent,
             programs: Mutex::default(),
             abandoned: Mutex::default(),
-            slowest: AtomicU64::new(0),
+            answers: Mutex::default(),
             failure: Mutex::default(),
         })
     }
@@ -56,7 +57,12 @@ impl StatusPrograms {
     /// Time for which callers should wait: generous for slow programs, so that their answers are
     /// not missed, and short for fast ones, so that a silent node delays nothing.
     pub(super) fn patience(&self) -> Duration {
-        let slowest = Duration::from_millis(self.slowest.load(Ordering::Relaxed));
+        let usual = |times: &VecDeque<Duration>| {
+            let mut times = Vec::from(times.clone());
+            times.sort_unstable();
+            times[(times.len() - 1) / 2]
+        };
+        let slowest = self.answers.lock().values().map(usual).max().unwrap_or_default();
         (slowest * TIMES_SLOWEST).min(self.context.status_timeout).max(STATUS_PATIENCE)
     }
 
@@ -107,8 +113,10 @@ impl StatusPrograms {
             Some(programs) => self.ask_concurrent(programs, address).await?,
             None => self.ask_own(place, address).await?,
         };
-        let took = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
-        self.slowest.fetch_max(took, Ordering::Relaxed);
+        let mut answers = self.answers.lock();
+        let times = answers.entry(address).or_default();
+        times.push_front(took);
+        times.truncate(ANSWERS_KEPT);
         if reply.kind == ReplyKind::Ok {
             return Ok(reply);
         }

@@ -51,6 +51,18 @@ async fn a_slow_status_is_not_missed() {
 }
 
 #[tokio::test]
+async fn one_late_status_does_not_make_callers_wait_longer() {
+    let folder = tempfile::tempdir().unwrap();
+    let answer = r#"n=$((n + 1)); [ $n = 3 ] && sleep 2; echo '{"type":"ok","leads":true}'"#;
+    let system = system(folder.path(), answer, "10s");
+    for _ in 0..3 {
+        let status = system.status("127.0.0.1:1".parse().unwrap(), Duration::from_secs(60));
+        assert!(status.await.is_some());
+    }
+    assert!(system.status_patience() < Duration::from_secs(8));
+}
+
+#[tokio::test]
 async fn an_error_that_comes_after_the_caller_gave_up_is_kept() {
     let folder = tempfile::tempdir().unwrap();
     let system = system(folder.path(), "sleep 0.1; echo nonsense", "10s");

@@ -158,3 +158,30 @@ fn a_leader_is_deposed_from_its_successor_until_the_heal() {
         "1 change of leader; 100 reads and 100 writes went to a node under a fault"
     );
 }
+
+#[test]
+fn an_error_of_cas_that_only_follows_a_fault_is_no_correct_no() {
+    let error = |it: Request| match it.f {
+        "cas" if it.due >= 3_000 => Some("overloaded"),
+        "cas" if it.due.is_multiple_of(3) => Some("mismatch"),
+        _ => None,
+    };
+    let run = paced(10, 0, &["write", "cas"], |it| Answer { after: 1, error: error(it) });
+    assert!(run.kill(2_000..3_000).shortfall().unwrap().contains("overloaded"));
+}
+
+#[test]
+fn the_way_of_slow_clients_to_a_new_leader_is_no_part_of_the_failover() {
+    // n3 leads from 3 s on, and the clients ask it from 7 s on.
+    let mut run = down_if(|it| (2_000..7_000).contains(&it.due))
+        .kill(2_000..8_000)
+        .roles(|time, node| role(node == if time < 3_000 { 1 } else { 3 }, time));
+    for event in &mut run.events {
+        event.node = Some(if event.time < 7_000 * MS { "n1" } else { "n3" }.into());
+    }
+    assert_eq!(run.limit("failover under 2s"), Invalid);
+    run.load.following.push(1);
+    run.load.starts.push((1, nanoseconds(3_000..7_000)));
+    assert_eq!(run.limit("failover under 2s"), Unknown);
+    assert_eq!(run.measure().figures.longest_failover().unwrap().to_string(), "1 s");
+}

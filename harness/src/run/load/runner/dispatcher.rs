@@ -405,6 +405,9 @@ impl Dispatcher {
                 records = nemesis_done => {
                     let records = records.ok_or(RunnerError::Nemesis)?;
                     records.iter().for_each(|record| self.note_outage(record));
+                    if records.iter().any(|record| record.healed_time.is_some()) {
+                        self.scheduler.note_heal();
+                    }
                     if let Some(pace) = self.scheduler.pace() {
                         let now = self.options.began.elapsed();
                         records.iter().for_each(|record| pace.note_fault(record, now));

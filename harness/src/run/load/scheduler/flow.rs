@@ -9,6 +9,9 @@ use super::BACKLOG_MAX;
 use super::slots::Sent;
 use crate::run::load::spares::Allowance;
 
+/// Least time between two probes of a node that is overloaded.
+const OVERLOADED_GAP: Duration = Duration::from_secs(1);
+
 /// An operation that was generated and not sent yet.
 pub(super) struct Waiting {
     pub(super) invocation: Invocation,
@@ -25,6 +28,10 @@ pub(super) struct Flow {
     /// together they probe evenly.
     phase: Duration,
     open: usize,
+    /// So many operations may be unanswered: a burst, or fewer while the node is overloaded.
+    window: usize,
+    /// The time of the fastest answer so far.
+    fastest: Duration,
     /// The numbers of the latest operations after the last answer; at most a burst.
     unanswered: VecDeque<u64>,
     last_sent: Duration,
@@ -41,6 +48,8 @@ impl Flow {
             allowance,
             phase: allowance.probe_gap.mul_f64(share),
             open: 0,
+            window: allowance.burst,
+            fastest: Duration::MAX,
             unanswered: VecDeque::new(),
             last_sent: Duration::ZERO,
             waiting: VecDeque::new(),
@@ -57,12 +66,14 @@ impl Flow {
     }
 
     fn is_probing(&self) -> bool {
-        self.unanswered.len() >= self.allowance.burst
+        self.unanswered.len() >= self.window
     }
 
     /// The time from which it may send an operation; none until one completes.
     pub(super) fn free_from(&self) -> Option<Duration> {
-        let gap = self.allowance.probe_gap;
+        let least =
+            if self.window < self.allowance.burst { OVERLOADED_GAP } else { Duration::ZERO };
+        let gap = self.allowance.probe_gap.max(least);
         let next_probe = || {
             let passed = (self.last_sent + gap - self.phase).as_nanos() / gap.as_nanos();
             self.phase + Duration::from_nanos((passed * gap.as_nanos()) as u64)
@@ -119,14 +130,51 @@ impl Flow {
         }
     }
 
+    /// Adapts the window to the time of a served operation. More operations would make an overloaded
+    /// node miss every timeout. `is_quiet` is false if a fault may have delayed the operation.
+    pub(super) fn served(&mut self, time: Duration, timeout: Duration, is_quiet: bool) {
+        self.fastest = self.fastest.min(time);
+        if time <= (timeout / 4).max(self.fastest * 3 / 2) {
+            self.window = self.allowance.burst.min(self.window + 1);
+        } else if is_quiet && time > (timeout / 2).max(self.fastest * 2) {
+            self.window = self.window.div_ceil(2);
+        }
+    }
+
     /// Notes an answer of its node. Older operations that are still open say nothing about that node now.
     pub(super) fn answered(&mut self, number: u64) {
         self.unanswered.retain(|unanswered| *unanswered > number);
+    }
+
+    /// Lets the next probe go out at once.
+    pub(super) fn probe_now(&mut self) {
+        self.last_sent = Duration::ZERO;
     }
 
     /// Forgets the operations at a node that the worker has left.
     pub(super) fn move_on(&mut self) {
         self.open = 0;
         self.unanswered.clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn late_answers_without_a_fault_narrow_the_window_until_answers_are_quick_again() {
+        let ms = Duration::from_millis;
+        let allowance =
+            Allowance { burst: 8, open_max: 16, probe_gap: ms(250), counts_timeouts: true };
+        let mut flow = Flow::new(allowance, 0.0);
+        let mut window_after = |time, is_quiet| {
+            flow.served(ms(time), ms(2_000), is_quiet);
+            flow.window
+        };
+        assert_eq!(window_after(1_200, true), 8, "a system may just be slow");
+        assert_eq!(window_after(5, true), 8);
+        assert_eq!(window_after(1_200, false), 8);
+        assert_eq!([1_200, 1_200, 700, 5].map(|time| window_after(time, true)), [4, 2, 2, 3]);
     }
 }

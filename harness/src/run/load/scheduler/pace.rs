@@ -25,7 +25,7 @@ const LENGTH_MIN: Duration = Duration::from_secs(1);
 /// The usual limit of a wait. The first waits get a third of the run, until one has been in vain.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// A kind whose failover is known gets so many times its longest failover, if that is more.
-const FAILOVERS_AWAITED: u32 = 4;
+const FAILOVERS_AWAITED: u32 = 2;
 
 /// A fault that was given to the nemesis.
 struct Fault {
@@ -81,7 +81,10 @@ pub(crate) struct Pace {
     reporting: BTreeSet<NodeId>,
     /// By kind of fault.
     failovers: BTreeMap<&'static str, Vec<Duration>>,
-    has_missed_failover: bool,
+    /// The kinds after which the other nodes were awaited in vain.
+    missed_failovers: BTreeSet<&'static str>,
+    /// Whether the other nodes have served throughout a long fault of the leader.
+    has_outlived_fault: bool,
     has_missed_recovery: bool,
 }
 
@@ -107,7 +110,8 @@ impl Pace {
             baseline: BTreeMap::new(),
             reporting: BTreeSet::new(),
             failovers: BTreeMap::new(),
-            has_missed_failover: false,
+            missed_failovers: BTreeSet::new(),
+            has_outlived_fault: false,
             has_missed_recovery: false,
         }
     }
@@ -139,7 +143,8 @@ impl Pace {
     /// Whether the run has room for an action at this time. A fault needs time for a slow failover too.
     pub(super) fn has_room(&self, action: Action, time: Duration) -> bool {
         let Action::Install(index) = action else { return true };
-        let end = time + self.length(index) + 2 * self.usual_failover() + lead_out(self.time_limit);
+        let end =
+            time + self.length(index) + self.usual_failover() * 3 / 2 + lead_out(self.time_limit);
         index <= self.last_essential || !self.active.is_empty() || end <= self.time_limit
     }
 
@@ -160,11 +165,14 @@ impl Pace {
             }
             Action::Heal(index) => {
                 let Some(fault) = self.active.remove(&index) else { return };
-                self.has_missed_failover |= fault.installed.as_ref().is_some_and(|it| {
+                let was_in_vain = |it: &Installed| {
                     it.awaits_service
                         && it.served.is_none()
                         && time >= it.time + self.patience(false)
-                });
+                };
+                if fault.installed.as_ref().is_some_and(was_in_vain) {
+                    self.missed_failovers.insert(self.plan[index].kind.name);
+                }
                 let mut healing = self.rest.take().map(|rest| rest.healing).unwrap_or_default();
                 healing.retain(|other| self.plan[*other].stop >= self.plan[index].start);
                 healing.extend((!fault.is_skipped).then_some(index));
@@ -215,17 +223,28 @@ impl Pace {
         if !is_ok {
             return;
         }
+        // Nodes may serve for a while after their leader is gone, as under a lease.
+        let grace = match self.failovers.is_empty() && !self.has_outlived_fault {
+            true => PATIENCE.min(self.time_limit / 12),
+            false => self.usual_failover(),
+        };
         for (index, fault) in self.active.iter_mut().filter(|_| sent.is_write) {
+            let is_deposed = self.leader.is_some() && self.leader != fault.leader;
             let Some(it) = fault.installed.as_mut().filter(|it| it.awaits_service) else {
                 continue;
             };
-            if it.served.is_none() && sent.time >= it.time && !it.targets.contains(&node) {
-                it.served = Some(now);
-                if it.hits_leader {
-                    let of_kind = self.failovers.entry(self.plan[*index].kind.name).or_default();
-                    of_kind.push(now - it.time);
-                }
+            let from = match it.hits_leader && !is_deposed {
+                true => it.time + grace.max(LENGTH_MIN),
+                false => it.time,
+            };
+            if it.served.is_some() || sent.time < from || it.targets.contains(&node) {
+                continue;
             }
+            it.served = Some(now);
+            if it.hits_leader && is_deposed {
+                self.failovers.entry(self.plan[*index].kind.name).or_default().push(now - it.time);
+            }
+            self.has_outlived_fault |= it.hits_leader && !is_deposed;
         }
         if let Some(rest) =
             self.rest.as_mut().filter(|it| it.healing.is_empty() && sent.time >= it.begun)
@@ -317,7 +336,10 @@ impl Pace {
                 self.failovers.get(self.plan[index].kind.name).and_then(|all| all.iter().max());
             let patience = match longest {
                 Some(longest) => PATIENCE.max(*longest * FAILOVERS_AWAITED),
-                None => self.patience(self.has_missed_failover || self.active.len() > 1),
+                None => self.patience(
+                    self.missed_failovers.contains(self.plan[index].kind.name)
+                        || self.active.len() > 1,
+                ),
             };
             return it.time + patience;
         }

@@ -8,6 +8,9 @@
 
 use std::time::Duration;
 
+/// A spare that opens on demand does so for an operation that has waited for so long.
+pub(super) const DEMAND: Duration = Duration::from_millis(20);
+
 /// An operation in a slot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Sent {
@@ -44,18 +47,26 @@ pub(super) struct Slots {
     workers: u64,
     /// Whether the latest attempt to open failed. The next attempt then waits for an operation.
     was_refused: bool,
+    /// Whether it keeps no spare ready.
+    pub(super) opens_on_demand: bool,
 }
 
 impl Slots {
-    /// The first slot is open, and so is one spare.
-    pub(super) fn new(worker: usize, workers: usize, slots_max: usize) -> Slots {
+    /// The first slot is open, and so is one spare unless spares open on demand.
+    pub(super) fn new(
+        worker: usize,
+        workers: usize,
+        slots_max: usize,
+        opens_on_demand: bool,
+    ) -> Slots {
         let idle = |_| Slot { state: State::Idle, process: None, is_stale: false };
         Slots {
-            slots: (0..slots_max.min(2)).map(idle).collect(),
+            slots: (0..slots_max.min(if opens_on_demand { 1 } else { 2 })).map(idle).collect(),
             slots_max,
             next_process: worker as u64,
             workers: workers as u64,
             was_refused: false,
+            opens_on_demand,
         }
     }
 
@@ -117,6 +128,9 @@ impl Slots {
         let is_opening = |slot: &Slot| matches!(slot.state, State::Opening(_)) && !slot.is_stale;
         if self.usable(waiting.unwrap_or(Duration::MAX)).is_some()
             || self.was_refused && waiting.is_none()
+            || self.opens_on_demand
+                && self.is_busy()
+                && waiting.is_none_or(|due| now < due + DEMAND)
             || self.slots.iter().any(is_opening)
         {
             return None;

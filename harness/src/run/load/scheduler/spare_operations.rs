@@ -61,7 +61,12 @@ impl Scheduler {
         let source = &self.sources[state.source];
         let Some(spares) = source.spares else { return };
         let has_timed_out = !is_served && now >= sent.time + spares.timeout;
-        state.flows[usize::from(sent.is_write)].completed(sent, has_timed_out);
+        let flow = &mut state.flows[usize::from(sent.is_write)];
+        flow.completed(sent, has_timed_out);
+        if is_served {
+            let is_quiet = self.active_faults == 0 && sent.time >= self.last_heal;
+            flow.served(now - sent.time, spares.timeout, is_quiet);
+        }
         let node = state.node.filter(|_| is_served);
         let all = &mut self.workers[source.workers.clone()];
         for other in all.iter_mut().filter(|other| node.is_some() && other.node == node) {
@@ -69,6 +74,12 @@ impl Scheduler {
             let flows = &mut other.flows[..=usize::from(sent.is_write)];
             flows.iter_mut().for_each(|flow| flow.answered(sent.number));
         }
+    }
+
+    /// Lets every worker probe at once, so that a quick recovery does not have to wait for a probe.
+    pub(crate) fn note_heal(&mut self) {
+        self.last_heal = self.now;
+        self.workers.iter_mut().flat_map(|worker| &mut worker.flows).for_each(Flow::probe_now);
     }
 
     fn drop_overdue(&mut self, worker: usize, now: Duration) {

@@ -44,6 +44,9 @@ fn a_fault_lasts_until_another_node_serves_and_the_next_waits_for_all() {
     let heal = |pace: &Pace| pace.due(ms(3_500), Action::Heal(0));
     write(&mut pace, 1, 3_100);
     assert_eq!(heal(&pace), ms(23_000), "the old leader shows no failover");
+    write(&mut pace, 2, 3_300);
+    assert_eq!(heal(&pace), ms(23_000), "nor does a write under the old leader's lease");
+    pace.note_nodes(Some(NodeId(2)), &BTreeMap::new(), ms(10_900));
     write(&mut pace, 2, 11_000);
     assert_eq!(heal(&pace), ms(11_500));
     pace.begin(ms(3_500), Action::Heal(0), ms(11_500));
@@ -53,8 +56,15 @@ fn a_fault_lasts_until_another_node_serves_and_the_next_waits_for_all() {
     assert_eq!(next(&pace), ms(31_500));
     write(&mut pace, 1, 14_000);
     assert_eq!(next(&pace), ms(15_000));
-    assert!(pace.has_room(Action::Install(1), ms(41_000)));
-    assert!(!pace.has_room(Action::Install(1), ms(42_000)), "a failover takes 8 s");
+    assert!(pace.has_room(Action::Install(1), ms(45_000)));
+    assert!(!pace.has_room(Action::Install(1), ms(46_000)), "a failover takes 8 s");
+}
+
+#[test]
+fn a_fault_that_deposes_nobody_ends_if_the_other_nodes_keep_serving() {
+    let mut pace = cut_off(&[FIRST]);
+    write(&mut pace, 2, 8_000);
+    assert_eq!(pace.due(ms(3_500), Action::Heal(0)), ms(8_500));
 }
 
 #[test]
