@@ -6,8 +6,9 @@
 //! ```
 //!
 //! The length of a step counts from the failover, and its pause from the recovery. A pause below
-//! [`EPISODE_GAP`] counts from the heal. Steps only ever move to later times, the end of the run stays, and
-//! every wait has a limit. These rules choose what to try; no verdict depends on them.
+//! [`EPISODE_GAP`] counts from the heal, if nodes served under the fault. Steps only ever move to later
+//! times, the end of the run stays, and every wait has a limit. These rules choose what to try; no
+//! verdict depends on them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -58,6 +59,8 @@ struct Rest {
     /// The faults whose heal the nemesis has not reported yet.
     healing: BTreeSet<usize>,
     healed: Duration,
+    /// Whether the fault left nodes that could serve, so that there is a leader for the next fault.
+    has_served: bool,
     missing: BTreeSet<Service>,
     /// The position in the log that all nodes must reach.
     goal: Option<u64>,
@@ -177,11 +180,14 @@ impl Pace {
                 healing.retain(|other| self.plan[*other].stop >= self.plan[index].start);
                 healing.extend((!fault.is_skipped).then_some(index));
                 let missing = self.services();
+                let has_served =
+                    fault.is_skipped || fault.installed.is_some_and(|it| it.served.is_some());
                 self.rest = Some(Rest {
                     begun: time,
                     planned,
                     healing,
                     healed: time,
+                    has_served,
                     missing,
                     ..Rest::default()
                 });
@@ -315,7 +321,7 @@ impl Pace {
             return Duration::ZERO;
         };
         let pause = planned.saturating_sub(rest.planned);
-        let ready = match pause < EPISODE_GAP {
+        let ready = match pause < EPISODE_GAP && rest.has_served {
             true => rest.healing.is_empty().then_some(rest.healed),
             false => rest.recovered,
         };

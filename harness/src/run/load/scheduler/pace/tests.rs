@@ -70,6 +70,8 @@ fn a_fault_that_deposes_nobody_ends_if_the_other_nodes_keep_serving() {
 #[test]
 fn a_second_fault_in_a_row_waits_only_for_the_heal() {
     let mut pace = cut_off(&[FIRST, "3550ms for 1s: partition leader"]);
+    pace.note_nodes(Some(NodeId(2)), &BTreeMap::new(), ms(4_400));
+    write(&mut pace, 2, 4_500);
     pace.begin(ms(3_500), Action::Heal(0), ms(5_000));
     pace.note_fault(&record(Some(5_100)), ms(5_100));
     assert_eq!(pace.due(ms(3_550), Action::Install(1)), ms(5_150));
