@@ -259,6 +259,17 @@ pub trait System: Nodes {
         self.client(node, address, workload.interface)
     }
 
+    /// The same for a spare, which is idle most of the time and may share its connection.
+    #[doc(hidden)]
+    fn spare_client(
+        &self,
+        node: NodeId,
+        address: SocketAddr,
+        workload: &'static Workload,
+    ) -> Box<dyn Client> {
+        self.workload_client(node, address, workload)
+    }
+
     /// Whether a client costs no more than a connection, so that a run may have hundreds of spares.
     #[doc(hidden)]
     fn has_cheap_clients(&self) -> bool {

@@ -102,11 +102,11 @@ pub(in crate::run) async fn record(
             let nodes = nodes_of_workers.clone();
             Arc::new(move |slot| {
                 let worker = slot % nodes.len();
-                system.workload_client(
-                    nodes[worker],
-                    cluster.address(nodes[worker]),
-                    workloads[worker],
-                )
+                let (node, workload) = (nodes[worker], workloads[worker]);
+                match slot == worker {
+                    true => system.workload_client(node, cluster.address(node), workload),
+                    false => system.spare_client(node, cluster.address(node), workload),
+                }
             })
         }
     };

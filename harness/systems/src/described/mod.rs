@@ -421,6 +421,15 @@ impl System for Described {
         self.kept_apart(self.wire.workload_client(node, address, workload))
     }
 
+    fn spare_client(
+        &self,
+        node: NodeId,
+        address: SocketAddr,
+        workload: &'static Workload,
+    ) -> Box<dyn Client> {
+        self.kept_apart(self.wire.spare_client(node, address, workload))
+    }
+
     fn has_cheap_clients(&self) -> bool {
         // A running cluster has other users, who need connections too.
         self.tenancy().is_none() && self.wire.has_cheap_clients()

@@ -1,9 +1,12 @@
 //! A worker's connection. All its writes belong to one session, so that a retried write is applied
 //! once. A system that speaks a part of the store's API may lack sessions.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use proto::client::{Client as KvClient, ClientError, ClientOptions, Travel};
 use workloads::generator::Invocation;
 use workloads::history::EventKind;
@@ -24,7 +27,13 @@ pub(crate) struct StoreClient {
     uses_sessions: bool,
     has_session: bool,
     memory: Memory,
+    /// None if it has a connection of its own.
+    shared: Option<SharedConnections>,
 }
+
+/// One connection for each node and timeout. Hundreds of idle connections would cost more in pings than
+/// the load does.
+pub(super) type SharedConnections = Arc<Mutex<BTreeMap<(SocketAddr, Duration), KvClient>>>;
 
 impl StoreClient {
     pub(crate) fn new(address: SocketAddr, interface: Interface, read_mode: ReadMode) -> Self {
@@ -36,7 +45,13 @@ impl StoreClient {
             uses_sessions: true,
             has_session: false,
             memory: Memory::default(),
+            shared: None,
         }
+    }
+
+    /// A client with its own session on a shared connection.
+    pub(super) fn sharing(self, shared: SharedConnections) -> StoreClient {
+        StoreClient { shared: Some(shared), ..self }
     }
 
     /// A client that uses single calls only. It never repeats a write of unknown outcome.
@@ -60,7 +75,13 @@ impl StoreClient {
                 travel,
                 ..ClientOptions::new()
             };
-            (timeout, KvClient::new(vec![address.to_string()], options))
+            let new = || KvClient::new(vec![address.to_string()], options);
+            match &self.shared {
+                Some(shared) => {
+                    (timeout, shared.lock().entry((address, timeout)).or_insert_with(new).sibling())
+                }
+                None => (timeout, new()),
+            }
         });
         Connection { kv, read_mode, memory: &mut self.memory }
     }

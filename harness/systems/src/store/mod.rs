@@ -24,10 +24,10 @@ use std::time::Duration;
 
 use platform::NodeId;
 use serde_json::json;
-use workloads::workload::Interface;
+use workloads::workload::{Interface, Workload};
 
 use self::admin::Operators;
-use self::client::StoreClient;
+use self::client::{SharedConnections, StoreClient};
 use self::monitor::Monitor;
 use self::node_ids::NodeIds;
 use super::{
@@ -57,7 +57,12 @@ pub(super) const PROTOCOL: Protocol = Protocol {
             ids,
             state_files: STATE_FILES,
         };
-        Box::new(Store { options, operators, monitor: Monitor::default() })
+        Box::new(Store {
+            options,
+            operators,
+            monitor: Monitor::default(),
+            spares: SharedConnections::default(),
+        })
     },
 };
 
@@ -65,6 +70,7 @@ struct Store {
     options: SystemOptions,
     operators: Operators,
     monitor: Monitor,
+    spares: SharedConnections,
 }
 
 impl Nodes for Store {
@@ -91,6 +97,16 @@ impl Nodes for Store {
 }
 
 impl System for Store {
+    fn spare_client(
+        &self,
+        _node: NodeId,
+        address: SocketAddr,
+        workload: &'static Workload,
+    ) -> Box<dyn Client> {
+        let client = StoreClient::new(address, workload.interface, self.options.read_mode);
+        Box::new(client.sharing(self.spares.clone()))
+    }
+
     fn has_cheap_clients(&self) -> bool {
         true
     }
