@@ -123,13 +123,11 @@ fn the_timeout_does_not_shape_the_figures() {
             "--nodes=3; --keys=3; --rate=100; --time-limit=14s; --step=3s for 5s: kill n3; --operation-timeout={timeout}"
         );
         let figures = figures(&run("loses", &options, 0));
-        let measured = [
+        [
             seconds(figures.longest_failover().map(|outage| outage.time)),
             seconds(figures.longest_recovery().map(|outage| outage.time)),
             row(&figures, Operations::All).availability(),
-        ];
-        println!("timeout {timeout}: failover, recovery and availability are {measured:.3?}");
-        measured
+        ]
     };
     let all = ["300ms", "2s", "5s"].map(measure);
     for (position, truth) in [3.0, 3.0, 8.0 / 14.0].into_iter().enumerate() {

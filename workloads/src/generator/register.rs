@@ -16,6 +16,10 @@ const READ_PERCENT: u32 = 45;
 const WRITE_PERCENT: u32 = 35;
 const DELETE_PERCENT: u32 = 8;
 
+/// While fewer than one in so many cas succeed, a cas expects the value of the last write that was drawn.
+/// On a slow system with many open writes, the latest known value is always out of date.
+const CAS_MISSES_MAX: u64 = 20;
+
 /// Random stream for the mix of operations.
 const MIX_STREAM: u64 = 1;
 
@@ -42,6 +46,10 @@ pub struct RegisterGenerator {
     keys: KeyGroups,
     /// The latest known value of each group's key, which a cas expects.
     latest: Vec<Option<Value>>,
+    /// The value of the last write that was drawn for each group's key.
+    drawn: Vec<Option<Value>>,
+    cas_failures: u64,
+    cas_successes: u64,
     kind: Kind,
     rng: ChaCha8Rng,
     last_value: u64,
@@ -73,7 +81,17 @@ impl RegisterGenerator {
         let keys = KeyGroups::new(options, CLIENTS_PER_KEY);
         let mut rng = ChaCha8Rng::seed_from_u64(options.seed);
         rng.set_stream(MIX_STREAM);
-        Self { latest: vec![None; keys.len()], keys, kind, rng, last_value: 0 }
+        let latest = vec![None; keys.len()];
+        Self {
+            drawn: latest.clone(),
+            latest,
+            cas_failures: 0,
+            cas_successes: 0,
+            keys,
+            kind,
+            rng,
+            last_value: 0,
+        }
     }
 
     fn new_value(&mut self) -> Value {
@@ -86,7 +104,10 @@ impl RegisterGenerator {
 
     /// The value that a cas on this group's key expects.
     fn expected(&mut self, group: usize) -> Option<Value> {
+        let is_missing =
+            self.cas_failures > CAS_MISSES_MAX * self.cas_successes + CAS_MISSES_MAX / 2;
         match self.kind {
+            Kind::Cas | Kind::Deletes if is_missing => self.drawn[group].clone(),
             Kind::Cas | Kind::Deletes => self.latest[group].clone(),
             Kind::NoCas => None,
             Kind::FewValues => Some(self.new_value()),
@@ -99,6 +120,7 @@ impl Generator for RegisterGenerator {
         let group = self.keys.group(worker);
         if self.keys.use_key(group) {
             self.latest[group] = None;
+            self.drawn[group] = None;
         }
         let key = Some(Value::from(self.keys.key(group)));
         let draw = self.rng.random_range(0..100);
@@ -115,7 +137,10 @@ impl Generator for RegisterGenerator {
         match expected {
             Some(expected) => Invocation { f: "cas", key, value: Value::from(vec![expected, new]) },
             // A cas needs a value to expect, so a key starts with reads and writes.
-            None => Invocation { f: "write", key, value: new },
+            None => {
+                self.drawn[group] = Some(new.clone());
+                Invocation { f: "write", key, value: new }
+            }
         }
     }
 
@@ -124,6 +149,10 @@ impl Generator for RegisterGenerator {
     }
 
     fn observe(&mut self, worker: usize, completion: &Event) {
+        if completion.f == "cas" {
+            self.cas_failures += u64::from(completion.kind == EventKind::Fail);
+            self.cas_successes += u64::from(completion.kind == EventKind::Ok);
+        }
         let group = self.keys.group(worker);
         let key = Value::from(self.keys.key(group));
         if completion.kind != EventKind::Ok || completion.key != Some(key) {
@@ -270,5 +299,38 @@ mod tests {
             generator.final_operations(3).into_iter().map(|read| (read.f, read.key)).collect();
         let expected = [4, 3, 2, 1].map(|key| ("read", Some(Value::from(key))));
         assert_eq!(keys, expected);
+    }
+
+    #[test]
+    fn a_cas_can_succeed_although_answers_come_many_writes_late() {
+        let options = GeneratorOptions { concurrency: 1, keys: 1, seed: 1 };
+        let mut generator = RegisterGenerator::new(&options);
+        let mut answers = std::collections::VecDeque::new();
+        let mut stored = Value::Null;
+        for _ in 0..OPERATIONS_PER_KEY {
+            let Invocation { f, key, value } = generator.next(0);
+            let is_ok = f != "cas" || value[0] == stored;
+            match f {
+                "write" => stored = value.clone(),
+                "cas" if is_ok => stored = value[1].clone(),
+                _ => {}
+            }
+            answers.push_back(Event {
+                index: 0,
+                time: 0,
+                scheduled: None,
+                process: history::Process::Client(0),
+                kind: if is_ok { EventKind::Ok } else { EventKind::Fail },
+                f: f.into(),
+                key,
+                value: if f == "read" { stored.clone() } else { value },
+                error: None,
+                node: None,
+            });
+            if answers.len() > 40 {
+                generator.observe(0, &answers.pop_front().unwrap());
+            }
+        }
+        assert!(generator.cas_successes > 0);
     }
 }

@@ -122,7 +122,8 @@ fn is_searched(part: &Part) -> bool {
     !part.workload.is_built_in() || part.expectations().iter().any(is_search)
 }
 
-#[cfg(all(test, feature = "store"))]
+#[cfg(test)]
+#[cfg(feature = "store")]
 mod tests {
     use super::*;
     use crate::run::RunSpec;
