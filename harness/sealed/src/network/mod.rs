@@ -52,6 +52,8 @@ pub(crate) struct Network {
     pub(crate) capture: Option<Capture>,
     /// For each node, the other node from which something has arrived last.
     pub(crate) last_senders: BTreeMap<u16, u16>,
+    /// For each node, the number of its TCP segments that have arrived.
+    sent_segments: BTreeMap<u16, u64>,
     /// By [`key_of`], which differs from run to run: the order of keys must never matter.
     sockets: HashMap<u64, Socket>,
     sockets_made: usize,
@@ -89,6 +91,7 @@ impl Network {
             links: Links::new(random),
             capture,
             last_senders: BTreeMap::new(),
+            sent_segments: BTreeMap::new(),
             sockets: HashMap::new(),
             sockets_made: 0,
             valid_options: options::ValidOptions::default(),
@@ -111,6 +114,12 @@ impl Network {
         if from != to && from > 0 {
             self.last_senders.insert(to, from);
         }
+    }
+
+    /// The content of /proc/net/netstat, with the only counter that a world keeps.
+    pub(crate) fn netstat(&self, node: u16) -> String {
+        let sent = self.sent_segments.get(&node).unwrap_or(&0);
+        format!("TcpExt: TCPOrigDataSent\nTcpExt: {sent}\n")
     }
 
     fn next_serial(&mut self) -> u64 {

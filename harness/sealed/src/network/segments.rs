@@ -164,7 +164,10 @@ impl Network {
             capture.delivered((id, from), (delivery == Delivery::Done).then_some(now));
         }
         match delivery {
-            Delivery::Done => self.note_arrival(route),
+            Delivery::Done => {
+                *self.sent_segments.entry(route.0).or_default() += 1;
+                self.note_arrival(route);
+            }
             Delivery::NoRoom => {
                 self.full.insert(id);
                 return false;

@@ -276,3 +276,15 @@ def probe_interfaces():
     with open("/proc/net/if_inet6") as lines:
         v6 = [line for line in lines if line.endswith(" lo\n")]
     return listed, sorted(found), facts, v6, socket.if_nameindex()[0], socket.if_indextoname(1)
+
+
+def probe_count_of_sent_segments():
+    def count():
+        with open("/proc/net/netstat") as lines:
+            names, values = [line.split() for line in lines if line.startswith("TcpExt:")]
+        return int(values[names.index("TCPOrigDataSent")])
+
+    a, b = tcp_pair(AF_INET, V4)
+    before = count()
+    a.send(b"x")
+    return b.recv(1), count() > before
