@@ -22,7 +22,7 @@ use nix::unistd::{ForkResult, Pid, fork, setsid};
 use serde::{Deserialize, Serialize};
 
 use crate::command_output::Output;
-use crate::name_server::NameServer;
+use crate::name_server::{NameServer, Zone};
 use crate::user::User;
 use crate::{Container, Image, ImageError};
 
@@ -45,8 +45,15 @@ pub struct LiveCommand {
     pub working_folder: Option<String>,
     /// A path in the container. With the extensions `stdout` and `stderr`, it names the files for its output.
     pub output: Option<PathBuf>,
-    /// A folder to list, in place of a program.
-    listed: Option<PathBuf>,
+    /// Something that the agent answers itself, in place of a program.
+    question: Option<Question>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+enum Question {
+    Files(PathBuf),
+    ResolvedAddresses,
+    SentSegments,
 }
 
 /// The answer of the agent.
@@ -71,7 +78,19 @@ impl LiveCommand {
 
     /// A command that prints the name of each file in a folder. It needs no program in the image.
     pub fn list(folder: PathBuf) -> LiveCommand {
-        LiveCommand { listed: Some(folder), ..LiveCommand::default() }
+        LiveCommand { question: Some(Question::Files(folder)), ..LiveCommand::default() }
+    }
+
+    /// A command that prints each address whose name the container has looked up since its start.
+    #[doc(hidden)]
+    pub fn resolved_addresses() -> LiveCommand {
+        LiveCommand { question: Some(Question::ResolvedAddresses), ..LiveCommand::default() }
+    }
+
+    /// A command that prints the number of TCP segments with data that the container has sent.
+    #[doc(hidden)]
+    pub fn sent_segments() -> LiveCommand {
+        LiveCommand { question: Some(Question::SentSegments), ..LiveCommand::default() }
     }
 
     /// The same for another user of the image. A container with only one user ignores that.
@@ -106,11 +125,29 @@ struct Running {
     outputs: [Output; 2],
 }
 
-fn list(folder: &Path) -> Ended {
+impl Question {
+    fn answer(&self, container: &Container) -> Ended {
+        let stdout = match self {
+            Question::Files(folder) => list(folder),
+            Question::ResolvedAddresses => container.zone.iter().map(Zone::resolved).collect(),
+            Question::SentSegments => sent_segments().unwrap_or_default(),
+        };
+        Ended { status: 0, stdout, stderr: String::new(), has_left_processes: false }
+    }
+}
+
+fn list(folder: &Path) -> String {
     let files =
         folder.read_dir().into_iter().flatten().flatten().filter(|entry| entry.path().is_file());
-    let stdout = files.map(|file| format!("{}\n", file.file_name().display())).collect();
-    Ended { status: 0, stdout, stderr: String::new(), has_left_processes: false }
+    files.map(|file| format!("{}\n", file.file_name().display())).collect()
+}
+
+/// Attempts to connect, repetitions and keepalive probes do not count.
+fn sent_segments() -> Option<String> {
+    let table = std::fs::read_to_string("/proc/net/netstat").ok()?;
+    let mut rows = table.lines().filter(|row| row.starts_with("TcpExt:")).map(|row| row.split(' '));
+    let (_, count) = rows.next()?.zip(rows.next()?).find(|(name, _)| *name == "TCPOrigDataSent")?;
+    Some(count.to_owned())
 }
 
 /// Starts the agent as a process that is no child of this one. Must be called while the process has one
@@ -140,8 +177,8 @@ fn serve(mut stream: &UnixStream, container: &Container) -> io::Result<()> {
     let mut line = String::new();
     BufReader::new(stream.take(REQUEST_BYTES_MAX)).read_line(&mut line)?;
     let command: LiveCommand = serde_json::from_str(&line)?;
-    if let Some(folder) = &command.listed {
-        return stream.write_all(&serde_json::to_vec(&list(folder))?);
+    if let Some(question) = &command.question {
+        return stream.write_all(&serde_json::to_vec(&question.answer(container))?);
     }
     let ended = match command.spawn(container) {
         Ok(running) => follow(running, stream)?,

@@ -1,5 +1,6 @@
 //! The surroundings of a program in an image, and the command that starts it there.
 
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::io;
 
@@ -14,7 +15,10 @@ use serde::{Deserialize, Serialize};
 use crate::context::shared_folder;
 use crate::name_server::Zone;
 use crate::user::User;
-use crate::{AddedFile, DiskRoot, Image, ImageError, kernel_files, refuse, sdk};
+use crate::{
+    AddedFile, DiskRoot, Image, ImageError, Stdin, TmpfsOptions, Ulimits, kernel_files, refuse,
+    sdk, users,
+};
 
 /// A folder of the machine that a container sees.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -74,6 +78,21 @@ pub struct Container {
     /// Whether it can write only to its binds.
     #[serde(default)]
     pub has_read_only_root: bool,
+    /// The stdin of its program, if it has an agent; by default that of the caller.
+    #[serde(default)]
+    #[doc(hidden)]
+    pub stdin: Option<Stdin>,
+    #[serde(default)]
+    #[doc(hidden)]
+    pub ulimits: Ulimits,
+    /// Those of [`Container::capabilities`] that it lacks.
+    #[serde(default)]
+    #[doc(hidden)]
+    pub dropped_capabilities: Vec<String>,
+    /// The paths of the binds that a new tmpfs covers at each start.
+    #[serde(default)]
+    #[doc(hidden)]
+    pub tmpfs: BTreeMap<PathBuf, TmpfsOptions>,
 }
 
 impl Container {
@@ -102,7 +121,17 @@ impl Container {
             zone: None,
             has_sdk_library: false,
             has_read_only_root: false,
+            stdin: None,
+            ulimits: Ulimits::default(),
+            dropped_capabilities: Vec::new(),
+            tmpfs: BTreeMap::new(),
         })
+    }
+
+    /// The names of the capabilities that root has in a container.
+    #[doc(hidden)]
+    pub fn capabilities<'a>() -> impl Iterator<Item = &'a str> {
+        users::KEPT.into_iter().map(|(name, _)| name)
     }
 
     /// Gives it a name server for these hosts. It needs an agent, and a network of its own.
@@ -144,6 +173,7 @@ impl Container {
         let mut command = Command::new(program);
         command.args(arguments).env_clear().env("HOSTNAME", gethostname()?);
         command.envs(self.environment.iter().cloned());
+        self.ulimits.apply_to(&mut command);
         if self.has_all_users {
             user.unwrap_or(&self.user).apply_to(&mut command);
         }

@@ -25,7 +25,9 @@ use crate::extras::Extras;
 use crate::image::{LAYER, ROOT};
 use crate::layers::create_folders;
 use crate::mounts::{NONE, attach, copy_tree, make_read_only};
-use crate::{AddedFile, Container, agent, failed, kernel_files, name_server, refuse, sdk, users};
+use crate::{
+    AddedFile, Container, Stdin, agent, failed, kernel_files, name_server, refuse, sdk, users,
+};
 
 /// The exit code of a program that cannot be started, as in a shell.
 const CANNOT_START: i32 = 127;
@@ -71,10 +73,16 @@ fn start(words: &[OsString]) -> io::Result<()> {
 
     restrict(&container)?;
     let Some(program) = argv.first() else { return Ok(()) };
+    let mut command = container.program(argv, None)?;
     if let Some(listener) = listener {
+        let stdin =
+            container.stdin.map(Stdin::open).transpose().map_err(failed("open its stdin"))?;
         agent::leave_behind(listener, &container).map_err(failed("start its agent"))?;
+        if let Some((own, _kept_by_agent)) = stdin {
+            command.stdin(own);
+        }
     }
-    Err(failed(format!("execute {}", program.display()))(container.program(argv, None)?.exec()))
+    Err(failed(format!("execute {}", program.display()))(command.exec()))
 }
 
 /// The texts of the [`NAME_FILES`].
@@ -119,7 +127,13 @@ fn mount_files(container: &Container, names: [String; 3]) -> io::Result<()> {
         kernel_files::create_dev().map_err(failed("create its /dev"))?;
     }
     for (bind, tree) in binds.iter().zip(trees) {
-        attach(&tree, &bind.inside).map_err(failed(format!("mount {}", bind.inside.display())))?;
+        let cover = |()| match container.tmpfs.get(&bind.inside) {
+            Some(options) => options.mount(&bind.inside, container.has_all_users),
+            None => Ok(()),
+        };
+        attach(&tree, &bind.inside)
+            .and_then(cover)
+            .map_err(failed(format!("mount {}", bind.inside.display())))?;
     }
     if container.has_sdk_library {
         sdk::install().map_err(failed(format!("install {}", sdk::LIBRARY_LINK)))?;
@@ -146,7 +160,8 @@ fn restrict(container: &Container) -> io::Result<()> {
         return Ok(());
     }
     kernel_files::protect().map_err(failed("protect the settings of the machine"))?;
-    users::limit_capabilities().map_err(failed("limit its capabilities"))
+    users::limit_capabilities(&container.dropped_capabilities)
+        .map_err(failed("limit its capabilities"))
 }
 
 fn listen(socket: &Path) -> io::Result<UnixListener> {
@@ -206,11 +221,20 @@ fn change_root(container: &Container) -> io::Result<()> {
     for name in ["upper", "work"] {
         create_folders(&Path::new(".").join(LAYER).join(name))?;
     }
-    // Without `xino` a folder gets another inode number whenever it leaves the kernel's cache.
-    let options = format!(
-        "lowerdir={ROOT},upperdir={LAYER}/upper,workdir={LAYER}/work,xino=on,index=off,userxattr"
-    );
-    mount(Some("overlay"), ROOT, Some("overlay"), MsFlags::empty(), Some(options.as_str()))?;
+    let mount_with = |option: &str| {
+        // Without `xino` a folder gets another inode number whenever it leaves the kernel's cache.
+        let options = format!(
+            "lowerdir={ROOT},upperdir={LAYER}/upper,workdir={LAYER}/work,xino=on,index=off,{option}"
+        );
+        mount(Some("overlay"), ROOT, Some("overlay"), MsFlags::empty(), Some(options.as_str()))
+    };
+    // With `metacopy` a file gets its owner without being copied. Only the machine's root may use it.
+    if !container.has_all_users
+        || !users::is_in_first_namespace()
+        || mount_with("metacopy=on").is_err()
+    {
+        mount_with("userxattr")?;
+    }
     let mut parts = Vec::new();
     if let Some(root) = &container.disk_root {
         ALWAYS_MOUNTED.iter().try_for_each(|name| create_folders(&Path::new(ROOT).join(name)))?;

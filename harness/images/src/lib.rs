@@ -31,9 +31,12 @@ mod mounts;
 mod name_server;
 mod paths;
 pub mod sdk;
+mod stdin;
 mod streams;
 #[cfg(test)]
 mod tests;
+mod tmpfs;
+mod ulimits;
 mod user;
 mod users;
 mod written;
@@ -52,6 +55,9 @@ pub use enter::enter_if_asked;
 pub use extras::HealthCheck;
 pub use files::AddedFile;
 pub use image::Image;
+pub use stdin::Stdin;
+pub use tmpfs::TmpfsOptions;
+pub use ulimits::Ulimits;
 pub use written::{file_versions, written_folders};
 
 /// Endings that make a relative path out of a text that could be a name.

@@ -1,10 +1,11 @@
 //! The name server at 127.0.0.11, as in Docker. It runs in the agent of each container, so no fault of
 //! the network reaches it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream, UdpSocket};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::Scope;
 use std::time::Duration;
 
@@ -29,6 +30,9 @@ pub(crate) struct Zone {
     addresses: BTreeMap<String, Vec<Ipv4Addr>>,
     /// Host names, by names such as `1.0.77.10.in-addr.arpa`.
     pointers: BTreeMap<String, String>,
+    /// The addresses whose names were asked for.
+    #[serde(skip)]
+    resolved: Arc<Mutex<BTreeSet<Ipv4Addr>>>,
 }
 
 impl Zone {
@@ -45,10 +49,17 @@ impl Zone {
         zone
     }
 
+    /// A line for each address whose name was asked for.
+    pub(crate) fn resolved(&self) -> String {
+        let all = self.resolved.lock().unwrap_or_else(PoisonError::into_inner);
+        all.iter().map(|address| format!("{address}\n")).collect()
+    }
+
     /// The records of a name. The first address is random: with strict turns, a client that asks twice
     /// for each request would use only one of two replicas.
     fn records(&self, name: &str) -> Vec<RData<'_>> {
         let addresses = self.addresses.get(name).into_iter().flatten();
+        self.resolved.lock().unwrap_or_else(PoisonError::into_inner).extend(addresses.clone());
         let mut records = Vec::from_iter(addresses.map(|address| RData::A((*address).into())));
         let first = RandomState::new().hash_one(0) as usize % records.len().max(1);
         records.rotate_left(first);
@@ -135,8 +146,6 @@ impl<'a> NameServer<'a> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use simple_dns::{Question, TYPE};
 
     use super::*;

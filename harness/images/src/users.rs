@@ -10,20 +10,27 @@ use nix::errno::Errno;
 
 use crate::extras::Extras;
 
-/// The capabilities that Docker leaves to a container, without `MKNOD`: `CHOWN`, `DAC_OVERRIDE`, `FOWNER`,
-/// `FSETID`, `KILL`, `SETGID`, `SETUID`, `SETPCAP`, `NET_BIND_SERVICE`, `NET_RAW`, `SYS_CHROOT`, `AUDIT_WRITE`
-/// and `SETFCAP`.
-const KEPT: [u32; 13] = [0, 1, 3, 4, 5, 6, 7, 8, 10, 13, 18, 29, 31];
+/// The capabilities that Docker leaves to a container, without `MKNOD`.
+pub(crate) const KEPT: [(&str, u32); 13] = [
+    ("CHOWN", 0),
+    ("DAC_OVERRIDE", 1),
+    ("FOWNER", 3),
+    ("FSETID", 4),
+    ("KILL", 5),
+    ("SETGID", 6),
+    ("SETUID", 7),
+    ("SETPCAP", 8),
+    ("NET_BIND_SERVICE", 10),
+    ("NET_RAW", 13),
+    ("SYS_CHROOT", 18),
+    ("AUDIT_WRITE", 29),
+    ("SETFCAP", 31),
+];
 /// Those with which a run needs no user namespace, and the launcher can change ids: `CHOWN`,
 /// `DAC_OVERRIDE`, `SETGID`, `SETUID`, `SETPCAP`, `NET_ADMIN` and `SYS_ADMIN`.
 const NEEDED: [u32; 7] = [0, 1, 6, 7, 8, 12, 21];
 /// Number of ids that images use.
 const IDS: u64 = 65_536;
-/// A change of its owner copies a file into the layer. So only the folders of an image and some small
-/// files get theirs.
-const FOLDERS_MAX: usize = 5_000;
-const FILES_MAX: usize = 2_000;
-const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Whether this process can start such containers.
 pub(crate) fn can_have_all() -> bool {
@@ -43,9 +50,17 @@ pub(crate) fn can_have_all() -> bool {
         && capabilities().is_some_and(|own| NEEDED.iter().all(|bit| own >> bit & 1 == 1))
 }
 
-/// Takes all other capabilities from the programs that this process executes.
-pub(crate) fn limit_capabilities() -> io::Result<()> {
-    for capability in (0..u64::BITS).filter(|capability| !KEPT.contains(capability)) {
+/// Whether this process has the ids of the machine, and not a part of them.
+pub(crate) fn is_in_first_namespace() -> bool {
+    let map = fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
+    map.split_whitespace().eq(["0", "0", "4294967295"])
+}
+
+/// Takes all other capabilities, and those that are `dropped`, from the programs that this process executes.
+pub(crate) fn limit_capabilities(dropped: &[String]) -> io::Result<()> {
+    let kept = KEPT.into_iter().filter(|(name, _)| dropped.iter().all(|other| other != name));
+    let kept = Vec::from_iter(kept.map(|(_, number)| number));
+    for capability in (0..u64::BITS).filter(|capability| !kept.contains(capability)) {
         // SAFETY: passes numbers only.
         let dropped =
             unsafe { libc::prctl(libc::PR_CAPBSET_DROP, libc::c_ulong::from(capability), 0, 0, 0) };
@@ -61,19 +76,10 @@ pub(crate) fn limit_capabilities() -> io::Result<()> {
 /// Gives the files of a new container the owners that they have in the layers of its image. Must be
 /// called within the container. It leaves out the paths that `is_foreign` names.
 pub(crate) fn restore_owners(extras: &Extras, is_foreign: impl Fn(&Path) -> bool) {
-    let mut folders = 0;
-    let mut files = 0;
     for (path, owner) in &extras.owners {
         let path = Path::new("/").join(path);
-        let Ok(metadata) = path.symlink_metadata() else { continue };
-        let (count, limit) =
-            if metadata.is_dir() { (&mut folders, FOLDERS_MAX) } else { (&mut files, FILES_MAX) };
-        if *count < limit
-            && (metadata.is_dir() || metadata.len() <= FILE_BYTES_MAX)
-            && !is_foreign(&path)
-        {
-            *count += 1;
-            // It may be on a mount that is read-only.
+        if !is_foreign(&path) {
+            // A later layer may have removed it.
             let _ = lchown(&path, Some(owner.uid), Some(owner.gid));
         }
     }
