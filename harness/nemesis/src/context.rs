@@ -42,6 +42,10 @@ pub trait NodeControl: Send + Sync {
         false
     }
 
+    /// Hears that a fault is about to begin.
+    #[doc(hidden)]
+    fn note_fault(&self) {}
+
     /// The time that a node may take to end, if its description says so.
     fn stop_timeout(&self, _node: NodeId) -> Option<Duration> {
         None

@@ -247,7 +247,10 @@ pub(crate) async fn operate(
     }
     let live_run = announce(chosen, run_folder, &cluster)?;
     let setting = Setting { options, chosen, run_folder };
-    let recorded = record(setting, &system, &cluster, progress, stop.clone()).await;
+    let mut recorded = record(setting, &system, &cluster, progress, stop.clone()).await;
+    if let Ok(recorded) = &mut recorded {
+        recorded.node_checks.extend(cluster.check_ends(&options.description()).await);
+    }
     if spec.hold && recorded.is_ok() && !stop.requested() {
         output::note(&format!(
             "the nodes are kept until Ctrl-C; such as: {} exec {} -- server ctl status",

@@ -34,6 +34,8 @@ pub struct Service {
     pub disk_sharers: Vec<NodeId>,
     /// Whether it may end with status 0 at any time, and then stays down.
     pub may_finish: bool,
+    /// Whether its description has `may-finish`, which then comes before its restart policy.
+    pub(crate) has_rule_for_end: bool,
     /// The services that its first start waits for.
     pub after: BTreeMap<String, Condition>,
     /// Whether [`Nodes::check_health`](crate::Nodes::check_health) says anything about its nodes.
@@ -129,6 +131,7 @@ impl Service {
             disk_sharers: Vec::new(),
             restart_limit: None,
             may_finish: false,
+            has_rule_for_end: false,
             after: BTreeMap::new(),
             has_health_check: false,
             start_timeout: START_TIMEOUT,
@@ -149,7 +152,9 @@ impl Service {
         status == 0
             && (self.is_job
                 || self.may_finish
-                || self.restarts == RestartPolicy::OnFailure && !self.is_served)
+                || self.restarts == RestartPolicy::OnFailure
+                    && !self.is_served
+                    && !self.has_rule_for_end)
     }
 
     /// Whether a node that has ended with this status is started again. No policy covers a signal.

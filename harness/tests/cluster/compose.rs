@@ -64,6 +64,11 @@ fn project(mut model: Value) -> TestFolder {
     header.set_gid(999);
     header.set_size(0);
     owned.append_data(&mut header, "var/db", &[][..]).expect("it is memory");
+    header.set_entry_type(tar::EntryType::Regular);
+    header.set_size(2 << 20);
+    for path in ["var/db/large", "usr/large"] {
+        owned.append_data(&mut header, path, &vec![0; 2 << 20][..]).expect("it is memory");
+    }
     let tools = programs(&[
         "/bin/sh",
         "/bin/sleep",
@@ -126,6 +131,7 @@ fn a_file_means_the_same_in_both_worlds() {
                     set -- $(getent ahostsv4 store); echo $1; \
                     while :; do {ASSERTS}; sleep 0.2; done"),
                 "depends_on": {"db": {"condition": "service_healthy"}},
+                "networks": ["back"],
                 "volumes": [common, {"type": "bind", "source": "./app", "target": "/app"}],
             },
             "setup": {"command": format!("sleep 0.5; echo setup >>/common/order; {IS_SET_UP}"), "volumes": [common]},
@@ -149,10 +155,11 @@ fn a_file_means_the_same_in_both_worlds() {
     dir.assert_nothing_runs();
 }
 
-/// Tells its user and what has survived, and then writes a file in its volume and two outside of it.
+/// Tells its user, uses large files that only this user may, and tells what has survived. Then it writes a
+/// file in its volume and two outside of it.
 fn with_writer() -> TestFolder {
     let script = format!(
-        "id -u; cat /var/db/synced /tmp/synced /tmp/lost 2>/dev/null; {IS_SET_UP}; sleep 1; \
+        "id -u; echo >>/var/db/large; cat /usr/large >/dev/null; cat /var/db/synced /tmp/synced /tmp/lost 2>/dev/null; {IS_SET_UP}; sleep 1; \
         for file in /var/db/synced /tmp/synced; do echo $file >$file; sync $file ${{file%/*}}; done; echo unsynced >/tmp/lost; \
         while :; do {ASSERTS}; sleep 0.2; done"
     );

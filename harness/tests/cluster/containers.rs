@@ -9,7 +9,7 @@ use test_runner::Requirement::{
 use test_runner::Test;
 
 use crate::images::programs;
-use crate::project::{Project, WEB, assertion, load, service};
+use crate::project::{IS_SET_UP, Project, WEB, assertion, load, service};
 
 pub(crate) fn tests() -> Vec<Test> {
     const USUAL: &[test_runner::Requirement] = &[OrdinaryUser, SealedWorld, Busybox];
@@ -30,6 +30,22 @@ pub(crate) fn tests() -> Vec<Test> {
             no_file_has_the_value_of_a_variable,
         ),
         Test::new("containers::all_replicas_get_requests", USUAL, all_replicas_get_requests),
+        Test::new(
+            "containers::no_verdict_guesses_whether_a_service_may_end",
+            USUAL,
+            no_verdict_guesses_whether_a_service_may_end,
+        ),
+        Test::new(
+            "containers::a_name_holds_only_in_its_network",
+            USUAL,
+            a_name_holds_only_in_its_network,
+        ),
+        Test::new("containers::the_keys_of_a_process_hold", USUAL, the_keys_of_a_process_hold),
+        Test::new(
+            "containers::a_load_that_reports_once_must_keep_working",
+            USUAL,
+            a_load_that_reports_once_must_keep_working,
+        ),
         Test::new("containers::a_service_must_stay_up", USUAL, a_service_must_stay_up),
         Test::new(
             "containers::a_power_loss_reaches_a_shared_volume",
@@ -150,6 +166,94 @@ fn all_replicas_get_requests() {
         assert_eq!(project.text("commands/1.stdout"), "app-1\napp-2\n", "{world}");
     }
     project.expect(0, "replay results/latest", &["system calls   the same"]);
+}
+
+fn no_verdict_guesses_whether_a_service_may_end() {
+    let project = Project::new();
+    let describe = |script: &str, keys, load| {
+        let step = service(script, keys);
+        let db = service(WEB, json!({}));
+        project.describe(json!({"step-1": step, "step-2": step, "db": db, "load": load}), "");
+    };
+    let labelled = |may| json!({"labels": {"breakwater.may-finish": may}, "restart": "on-failure"});
+    let label = "the label `breakwater.may-finish: true`";
+    let pause = "--step '1s for 1s: pause all, in db'";
+    project.write_script("t/parallel_driver_wait", "sleep 1");
+    describe("true", json!({}), load());
+    project.run(0, pause, &[]);
+    describe("sleep 3", json!({"restart": "on-failure"}), load());
+    project.run(2, pause, &["step-1 ended with status 0 after a fault had begun", label]);
+    describe("sleep 3", labelled(true), load());
+    project.run(0, pause, &[]);
+    describe("sleep 3", labelled(false), load());
+    project.run(1, "--recovery-limit 1s", &[]);
+
+    let mut dependent = load();
+    dependent["depends_on"] = json!(["step-2"]);
+    describe("true", json!({}), dependent);
+    project.run(2, "", &["step-2 ended with status 0 although load depends on it"]);
+    project.write_script("t/parallel_driver_wait", "wget -q http://step-1/; sleep 1");
+    describe("true", json!({}), load());
+    project.run(2, "", &["step-1 ended with status 0 although load has looked up its name"]);
+}
+
+fn a_name_holds_only_in_its_network() {
+    let project = Project::new();
+    let db = |networks| service(WEB, json!({ "networks": networks }));
+    let mut load = load();
+    load["networks"] = json!(["west"]);
+    load["links"] = json!(["both:linked"]);
+    let services = json!({
+        "east": db(json!({"east": {"aliases": ["db"]}})),
+        "west": db(json!({"west": {"aliases": ["db"]}})),
+        "both": db(json!({"east": {"aliases": ["db"]}, "west": null})),
+        "load": load,
+    });
+    project.describe(services, "");
+    project.write_script(
+        "t/singleton_driver_ask",
+        "for name in db east both linked; do echo $name $(nslookup -type=a $name. | grep -c ^Name); done
+        wget -qO- http://db:8080/",
+    );
+    project.run(0, "", &["networks keep names apart"]);
+    assert_eq!(project.text("commands/1.stdout"), "db 1\neast 0\nboth 1\nlinked 1\nwest\n");
+}
+
+fn the_keys_of_a_process_hold() {
+    let project = Project::new();
+    project.write_script("t/singleton_driver_wait", "true");
+    let script = format!(
+        "test -t 0 && echo terminal; ulimit -n; grep CapBnd /proc/self/status; stat -c %a /small
+        for folder in /small /dev/shm; do cp /data/dump $folder 2>/dev/null || echo full; done
+        {IS_SET_UP}; exec sh"
+    );
+    let keys = json!({
+        "tty": true, "ulimits": {"nofile": 77}, "cap_drop": ["ALL"], "cap_add": ["CHOWN"],
+        "tmpfs": "/small:size=1m,mode=750", "shm_size": "1m", "labels": ["breakwater.may-finish=false"],
+    });
+    let mut load = service("exec cat", load());
+    load["stdin_open"] = true.into();
+    project.describe(json!({"db": service(&script, keys), "load": load}), "");
+    for world in ["real", "sealed"] {
+        project.run(0, &format!("--world {world} --time-limit 1s"), &[]);
+        let expected = "terminal\n77\nCapBnd:\t0000000000000001\n750\nfull\nfull\n";
+        assert_eq!(project.text("nodes/n1/log"), expected, "{world}");
+    }
+    project.expect(0, "replay results/latest", &["system calls   the same"]);
+}
+
+fn a_load_that_reports_once_must_keep_working() {
+    let project = Project::new();
+    let report = assertion("always", "reads are fresh", true);
+    for (reports, port, code) in [(1, 8080, 0), (1, 8081, 2), (0, 8080, 2), (2, 8080, 2)] {
+        let script = format!(
+            "{IS_SET_UP}; for _ in $(seq {reports}); do {report} >>$ANTITHESIS_SDK_LOCAL_OUTPUT; done
+            while sleep 1; do wget -qO /dev/null http://db:{port}/; done"
+        );
+        let services = json!({"db": service(WEB, json!({})), "load": service(&script, json!({}))});
+        project.describe(services, "");
+        project.run(code, "--step '1s for 1s: pause all, in db'", &[]);
+    }
 }
 
 fn a_service_must_stay_up() {

@@ -2,6 +2,7 @@
 
 mod control;
 mod crashed_children;
+mod ends;
 mod restarts;
 mod services;
 mod stop;
@@ -9,8 +10,8 @@ mod stop;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
@@ -136,6 +137,8 @@ pub struct Cluster {
     restarting: Mutex<()>,
     /// The nodes whose first start is not complete, each with the reason.
     starting: Mutex<BTreeMap<NodeId, String>>,
+    /// The nodes that had finished when the first fault began.
+    finished_before_faults: OnceLock<BTreeSet<NodeId>>,
     runtime: Handle,
 }
 
@@ -177,6 +180,7 @@ impl Cluster {
             lives: Mutex::default(),
             restarting: Mutex::default(),
             starting: Mutex::default(),
+            finished_before_faults: OnceLock::new(),
             runtime,
         }
     }

@@ -9,14 +9,14 @@ use report::operations::{TimedOperation, pair};
 use report::words;
 use systems::own_load::{ASSERT, FIRST, failed_command, is_failure};
 use workloads::checker::{Anomaly, Check, CounterexampleOperation, Verdict, commonest_error};
-use workloads::history::{Event, EventKind};
+use workloads::history::{Event, EventKind, Value};
 
 use crate::failure::{COMMANDS, Failure, Signature, without_numbers};
 use crate::run::prepare::resolved::ResolvedRun;
 
 const NAME: &str = COMMANDS;
-const NO_EVIDENCE: &str =
-    "the system needs test commands, assertions or a client; see docs/reference/compose.md";
+const NO_EVIDENCE: &str = "the system needs test commands, a client, or a program that has evaluated \
+    an assertion and still sends data over TCP; see docs/reference/compose.md";
 
 /// The events without the waits for an assertion that saw none. A fault after the end of a singleton has
 /// met only those.
@@ -38,7 +38,8 @@ pub(super) fn without_idle_waits<'a>(
 }
 
 /// Invalid if a command has failed. Valid needs the final check of the template. If the template has none,
-/// it needs a singleton that succeeded, or else a command or an assertion after the last heal. The check
+/// it needs a singleton that succeeded, or else a command or an assertion after the last heal. A program
+/// that has reported its assertions earlier counts if it still works then. The check
 /// `exercised-under-fault` covers the time before.
 pub(super) fn check(events: &[Event], faults: &[FaultRecord], has_final_check: bool) -> Check {
     let operations = pair(events);
@@ -70,7 +71,10 @@ pub(super) fn check(events: &[Event], faults: &[FaultRecord], has_final_check: b
     });
     let mut summary =
         format!("{} succeeded", words::counted(commands.len() as u64, "test command"));
-    if operations.iter().any(|operation| operation.invocation.f == ASSERT) {
+    let last_reports = assertions.last().and_then(|seen| seen.completion).map(|event| &event.value);
+    if last_reports == Some(&Value::from(0_u64)) {
+        summary += "; a program has reported each assertion once, and still sent data at the end";
+    } else if operations.iter().any(|operation| operation.invocation.f == ASSERT) {
         summary += &format!(
             "; assertions were evaluated at {}",
             words::counted(assertions.len() as u64, "moment")

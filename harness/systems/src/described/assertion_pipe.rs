@@ -61,6 +61,11 @@ impl AssertionPipe {
         target.bytes = 0;
     }
 
+    /// The file that gets its bytes now.
+    pub(super) fn file(&self) -> PathBuf {
+        self.reader.target.lock().file.clone()
+    }
+
     /// Returns when the file has all that was written before the call. Fails if bytes were ever lost.
     pub(super) fn flush(&self) -> Result<(), String> {
         let mut target = self.reader.target.lock();

@@ -115,6 +115,14 @@ impl Channels {
         Ok(CommandChannel { environment, _pipe: pipes[free].clone() })
     }
 
+    /// The files to which the present container of a node reports.
+    pub(crate) fn files_of(&self, node: NodeId) -> Vec<PathBuf> {
+        self.nodes
+            .lock()
+            .get(&node)
+            .map_or(Vec::new(), |own| vec![own.main.file(), own.scripts.file()])
+    }
+
     /// Returns when the files have all that was written so far. Fails if assertions were lost.
     pub(crate) fn flush(&self) -> Result<(), String> {
         let nodes = self.nodes.lock();

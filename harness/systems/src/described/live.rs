@@ -65,6 +65,12 @@ pub(crate) async fn run(node: NodeId, command: &LiveCommand) -> Result<Ended, No
     exchange.await.map_err(|_| NoStatus::NodeEnded)
 }
 
+/// The answer to a question for the agent itself; none if its container does not run.
+pub(crate) async fn ask(node: NodeId, question: &LiveCommand) -> Option<String> {
+    let ended = tokio::time::timeout(AGENT_TIMEOUT, run(node, question)).await.ok()?.ok()?;
+    Some(ended.stdout)
+}
+
 /// The stdout of a command that succeeded. The error has its status and its last output.
 pub(crate) fn success(ended: Ended) -> Result<String, String> {
     if ended.status == 0 {

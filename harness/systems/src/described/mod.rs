@@ -12,6 +12,7 @@
 //! running_cluster.rs  the data of a run in a cluster that it does not start
 //! assertions.rs  the files of the Antithesis SDKs
 //! channels.rs    the same for a container: assertion_pipe.rs, stop_requests.rs
+//! ends.rs        services that have ended, and may have been meant to stay up
 //! copies.rs      the first files of a volume
 //! ```
 
@@ -20,6 +21,7 @@ pub mod assertions;
 pub(crate) mod channels;
 pub(crate) mod commands;
 mod copies;
+mod ends;
 mod launch;
 pub(crate) mod live;
 mod operators;

@@ -14,7 +14,7 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Component, Path, PathBuf};
 
-use images::{Bind, Container, DiskRoot, Image};
+use images::{Bind, Container, DiskRoot, Image, TmpfsOptions};
 use platform::NodeId;
 
 use super::copies::{Copier, install_root};
@@ -52,7 +52,7 @@ enum Content {
     /// Those that an earlier container has left there.
     Existing,
     /// None at each start.
-    Memory,
+    Memory(TmpfsOptions),
 }
 
 struct Volume {
@@ -131,7 +131,7 @@ impl Volumes {
                     && place.read_dir().is_ok_and(|mut files| files.next().is_none())
             };
             let content = match source {
-                _ if mount.memory => Content::Memory,
+                _ if mount.memory => Content::Memory(mount.options.clone()),
                 _ if place.exists() && !fills() => Content::Existing,
                 Some(source) => source.canonicalize().map_or(Content::None, Content::OfMachine),
                 None => of_image.map_or(Content::None, Content::OfImage),
@@ -169,6 +169,11 @@ impl Volumes {
     pub(super) fn mount_in(&self, container: &mut Container) {
         for Volume { bind, content, is_read_only, .. } in &self.all {
             container.binds.push(bind.clone());
+            if let Content::Memory(options) = content
+                && !options.is_empty()
+            {
+                container.tmpfs.insert(bind.inside.clone(), options.clone());
+            }
             container.read_only.extend(is_read_only.then(|| bind.inside.clone()));
             container
                 .foreign
@@ -208,7 +213,7 @@ impl Volumes {
             Content::OfMachine(source) => {
                 Copier::of_machine(&self.results, *is_on_disk).copy(source, place)?
             }
-            Content::Memory => {
+            Content::Memory(_) => {
                 if place.exists() {
                     fs::remove_dir_all(place)?;
                 }

@@ -83,10 +83,11 @@ impl Adapter {
 
     /// Whether the containers of a service take further commands.
     pub(crate) fn has_agent(&self, service: &Declared) -> bool {
-        let Node { ready, post_start, .. } = &service.section;
+        let Node { ready, post_start, stdin, .. } = &service.section;
         !service.is_of_node_section()
             || self.facts.has_live_commands
             || ready.is_some()
+            || stdin.is_some()
             || !post_start.is_empty()
     }
 
@@ -139,6 +140,10 @@ impl Adapter {
         }
         section.user_groups.iter().try_for_each(|group| container.add_group(&image, group))?;
         container.has_read_only_root = section.read_only;
+        container.environment.retain(|(name, _)| !section.unset_env.contains(name));
+        container.stdin = section.stdin;
+        container.ulimits = section.ulimits.clone();
+        container.dropped_capabilities.clone_from(&section.drop_capabilities);
         if let Some(folder) = &section.working_folder {
             container.working_folder = container.working_folder.join(folder);
         }
@@ -197,6 +202,13 @@ impl Adapter {
             None => argv,
         })
     }
+}
+
+/// A sentence for each limit that a service does not get on this machine.
+pub(super) fn limit_remarks(service: &Declared) -> impl Iterator<Item = String> {
+    service.section.ulimits.beyond_machine().map(|(resource, most)| {
+        format!("the limit {resource} of {} is at most {most}, as on this machine", service.name)
+    })
 }
 
 /// The user for an image that would begin as root. Entry points leave out their change of user for it.

@@ -10,6 +10,7 @@ use platform::hosts::{Host, Hosts, Subnet};
 
 use super::Adapter;
 use super::mistake::Mistake;
+use super::sections::Node;
 use super::services::Declared;
 
 /// Stands for the address of the harness in `extra-hosts`.
@@ -43,7 +44,8 @@ impl Adapter {
         let harness =
             if given.is_some() { free.next() } else { free.next_back() }.ok_or_else(too_small)?;
         taken.insert(harness);
-        let mut nodes = self.named_hosts();
+        let mut nodes = self.named_hosts(|_| true);
+        self.add_links(&mut nodes);
         if self.has_node_image() {
             align_replicas(&mut nodes, subnet, &mut taken);
         }
@@ -67,11 +69,47 @@ impl Adapter {
             container
                 .hosts
                 .extend(hosts.get(node.0).map(|own| format!("{}\t{}", own.address, own.name)));
-            container.resolve(hosts);
+            container.resolve(&self.seen_by(service, hosts));
         }
     }
 
-    fn named_hosts(&self) -> Vec<Host> {
+    /// The hosts that share a network with a service, with the names that they have there.
+    fn seen_by(&self, viewer: &Declared, all: &Hosts) -> Hosts {
+        let Node { networks, links, .. } = &viewer.section;
+        let is_shared = |network: &String| networks.is_empty() || networks.contains_key(network);
+        let owners = self.declared_services().iter().flat_map(|own| own.nodes().map(move |_| own));
+        let named = self.named_hosts(is_shared).into_iter().zip(&all.nodes);
+        let mut seen = Vec::new();
+        for ((mut host, assigned), Declared { name, section, .. }) in named.zip(owners) {
+            if section.networks.is_empty() || section.networks.keys().any(is_shared) {
+                host.address = assigned.address;
+                // A link hides every other meaning of its name.
+                if links.contains_key(&host.name) {
+                    host.name = host.address.to_string();
+                }
+                host.aliases.retain(|alias| !links.contains_key(alias));
+                let linked = links.iter().filter(|(_, target)| *target == name);
+                host.aliases.extend(linked.map(|(alias, _)| alias.clone()));
+                seen.push(host);
+            }
+        }
+        Hosts::new(all.subnet, seen, all.harness.address)
+    }
+
+    /// Programs without a name server of their own know the names of all links.
+    fn add_links(&self, hosts: &mut [Host]) {
+        for (alias, target) in self.declared_services().iter().flat_map(|own| &own.section.links) {
+            for node in self.service_named(target).into_iter().flat_map(Declared::nodes) {
+                let host = &mut hosts[usize::from(node.0) - 1];
+                if names(host).all(|name| name != alias) {
+                    host.aliases.push(alias.clone());
+                }
+            }
+        }
+    }
+
+    /// All hosts, with their names in the chosen networks.
+    fn named_hosts(&self, is_chosen: impl Fn(&String) -> bool) -> Vec<Host> {
         let project = self
             .name
             .as_ref()
@@ -85,7 +123,9 @@ impl Adapter {
                 let mut host =
                     Host::new(address, section.host_name.as_ref().unwrap_or(usual).clone());
                 let of_container = project.map(|project| format!("{project}-{numbered}"));
-                for alias in [name].into_iter().chain(&section.names).chain(&of_container) {
+                let chosen = section.networks.iter().filter(|(network, _)| is_chosen(network));
+                let further = section.names.iter().chain(chosen.flat_map(|(_, names)| names));
+                for alias in [name].into_iter().chain(further).chain(&of_container) {
                     if *alias != host.name && !host.aliases.contains(alias) {
                         host.aliases.push(alias.clone());
                     }

@@ -418,6 +418,7 @@ impl Adapter {
             self.declared_services().iter().filter_map(|service| self.user_remark(service));
         of_users
             .chain(self.ignored_keys())
+            .chain(self.declared_services().iter().flat_map(containers::limit_remarks))
             .chain(self.declared_services().iter().filter_map(|service| self.spared_disk(service)))
             .chain(self.facts.own_load.iter().flat_map(|load| load.remarks.clone()))
             .collect()

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Adapter;
+use super::sections::MayFinish;
 use super::services::Declared;
 use crate::service::Exposure;
 
@@ -40,9 +41,12 @@ impl Adapter {
         let looks_like_load = |service: &Declared| {
             let is_awaited =
                 all.iter().any(|other| other.section.after.contains_key(&service.name));
+            let is_plain = match service.section.may_finish {
+                Some(MayFinish::IfUnused) => service.section.group.is_none(),
+                stated => stated == Some(MayFinish::Yes),
+            };
             !is_awaited
-                && (self.has_drivers_in(service)
-                    || self.has_commands_in(service) && service.section.may_finish)
+                && (self.has_drivers_in(service) || self.has_commands_in(service) && is_plain)
         };
         let is_server = |other: &Declared| {
             !other.section.job && !other.section.load.unwrap_or_else(|| looks_like_load(other))
@@ -54,7 +58,7 @@ impl Adapter {
     }
 
     pub(super) fn may_finish(&self, service: &Declared) -> bool {
-        service.section.may_finish
+        service.section.may_finish.is_some_and(|may| may != MayFinish::No)
             && !self.has_commands_in(service)
             && !self.client.services.contains(&service.name)
     }
@@ -111,9 +115,14 @@ impl Adapter {
                 "is a server with test commands: a kill can prevent `finally_`",
                 "load = true",
             ),
-            false if self.may_finish(service) => {
-                guess("may exit with 0, as a step of the set-up does", "may-finish = false")
-            }
+            false if self.may_finish(service) => match section.may_finish {
+                Some(MayFinish::Yes) => guess("may exit with 0", "may-finish = false"),
+                Some(MayFinish::IfUnused) => guess(
+                    "may exit with 0 before the faults if nothing uses it, or else the run is unknown",
+                    "may-finish = false",
+                ),
+                _ => guess("makes the run unknown if it exits with 0", "may-finish = false"),
+            },
             false => guess("is a server: it must stay up", "may-finish = true"),
         }];
         let has_same_image = |other: &Declared| {

@@ -5,6 +5,7 @@ use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
+use images::{Stdin, TmpfsOptions, Ulimits};
 use regex::Regex;
 use serde::de::value::MapAccessDeserializer;
 use serde::{Deserialize, Deserializer, de};
@@ -102,6 +103,10 @@ pub(crate) struct Node {
     pub(crate) restart_limit: Option<u32>,
     pub(crate) read_only: bool,
     pub(crate) user_groups: Vec<String>,
+    pub(crate) unset_env: Vec<String>,
+    pub(crate) stdin: Option<Stdin>,
+    pub(crate) ulimits: Ulimits,
+    pub(crate) drop_capabilities: Vec<String>,
     pub(crate) literal: bool,
     /// The command that gets its image.
     pub(crate) install: Option<String>,
@@ -113,7 +118,7 @@ pub(crate) struct Node {
     pub(crate) addresses: Vec<Ipv4Addr>,
     pub(crate) port: Option<u16>,
     pub(crate) job: bool,
-    pub(crate) may_finish: bool,
+    pub(crate) may_finish: Option<MayFinish>,
     pub(crate) after: BTreeMap<String, Condition>,
     pub(crate) spare: Vec<String>,
     pub(crate) leads: Command,
@@ -121,6 +126,36 @@ pub(crate) struct Node {
     pub(crate) not_data: Vec<String>,
     pub(crate) extra_hosts: Vec<String>,
     pub(crate) name_server: Option<bool>,
+    /// Its further names in each of its networks. Without any it is in all networks.
+    pub(crate) networks: BTreeMap<String, Vec<String>>,
+    /// The names that only it has for other services.
+    pub(crate) links: BTreeMap<String, String>,
+}
+
+/// The meaning of an end with status 0.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "Scalar")]
+pub(crate) enum MayFinish {
+    Yes,
+    No,
+    /// It leaves the run without a verdict.
+    Unknown,
+    /// The same, unless it came before all faults and nothing uses the service.
+    IfUnused,
+}
+
+impl TryFrom<Scalar> for MayFinish {
+    type Error = &'static str;
+
+    fn try_from(value: Scalar) -> Result<MayFinish, &'static str> {
+        match value.text.as_str() {
+            "true" => Ok(MayFinish::Yes),
+            "false" => Ok(MayFinish::No),
+            "unknown" => Ok(MayFinish::Unknown),
+            "if-unused" => Ok(MayFinish::IfUnused),
+            _ => Err(r#"expected true, false, "unknown" or "if-unused""#),
+        }
+    }
 }
 
 /// A folder or a file of a container that is not one of its image.
@@ -131,6 +166,7 @@ pub(crate) struct Mount {
     pub(crate) volume: Option<String>,
     pub(crate) copy: Option<String>,
     pub(crate) memory: bool,
+    pub(crate) options: TmpfsOptions,
     pub(crate) read_only: bool,
     /// Whether a volume begins without the files of the image.
     pub(crate) empty: bool,

@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::{Component, Path};
 
+use images::Container;
+
 use super::field_check::{require, unknown};
 use super::hosts::HOST_GATEWAY;
 use super::mistake::Mistake;
-use super::sections::{Mount, Node};
+use super::sections::{MayFinish, Mount, Node};
 use super::services::{Declared, signal};
 use super::{Adapter, Syntax};
 use crate::service::{Condition, Exposure};
@@ -62,7 +64,9 @@ fn only_for_services(section: &Node) -> Result<(), Mistake> {
         ("addresses", !section.addresses.is_empty()),
         ("port", section.port.is_some()),
         ("job", section.job),
-        ("may-finish", section.may_finish),
+        ("may-finish", section.may_finish.is_some_and(|may| may != MayFinish::No)),
+        ("networks", !section.networks.is_empty()),
+        ("links", !section.links.is_empty()),
         ("after", !section.after.is_empty()),
         ("spare", !section.spare.is_empty()),
         ("leads", !section.leads.is_empty()),
@@ -86,6 +90,12 @@ fn container(adapter: &Adapter, Declared { field, section, .. }: &Declared) -> R
         ("working-folder", section.working_folder.is_some()),
         ("post-start", !section.post_start.is_empty()),
         ("read-only", section.read_only),
+        ("unset-env", !section.unset_env.is_empty()),
+        ("stdin", section.stdin.is_some()),
+        ("ulimits", !section.ulimits.is_empty()),
+        ("drop-capabilities", !section.drop_capabilities.is_empty()),
+        ("networks", !section.networks.is_empty()),
+        ("links", !section.links.is_empty()),
         ("user-groups", !section.user_groups.is_empty()),
         ("extra-hosts", !section.extra_hosts.is_empty()),
     ];
@@ -111,6 +121,11 @@ fn container(adapter: &Adapter, Declared { field, section, .. }: &Declared) -> R
             "expected permissions in octal, such as 0o600",
         )?;
     }
+    section.ulimits.check().map_err(|reason| Mistake::new(format!("{field}.ulimits"), reason))?;
+    let mut dropped = section.drop_capabilities.iter();
+    if let Some(name) = dropped.find(|name| Container::capabilities().all(|own| own != *name)) {
+        return Err(unknown(format!("{field}.drop-capabilities"), name, Container::capabilities()));
+    }
     let is_signal = section.stop_signal.as_deref().is_none_or(|name| signal(name).is_some());
     require(is_signal, &format!("{field}.stop-signal"), "expected a signal such as SIGINT")
 }
@@ -129,6 +144,10 @@ fn mount(adapter: &Adapter, mount: &Mount) -> Result<(), String> {
     {
         return Err("`volume`, `copy` and `memory` exclude each other".to_owned());
     }
+    if !mount.memory && !mount.options.is_empty() {
+        return Err("`options` needs `memory`".to_owned());
+    }
+    mount.options.check()?;
     let Some(source) = mount.copy.as_ref().map(|source| adapter.here.join(source)) else {
         return Ok(());
     };
@@ -156,8 +175,13 @@ fn place_among_others(adapter: &Adapter, service: &Declared) -> Result<(), Mista
         let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
         (1..=NAME_MAX).contains(&name.len()) && name.chars().all(is_plain)
     };
-    let mut all_names =
-        [name].into_iter().chain(&section.names).chain(&section.host_name).chain(&section.group);
+    let mut all_names = [name]
+        .into_iter()
+        .chain(&section.names)
+        .chain(&section.host_name)
+        .chain(&section.group)
+        .chain(section.networks.values().flatten())
+        .chain(section.links.keys());
     require(
         all_names.all(is_name),
         field,
@@ -192,6 +216,9 @@ fn place_among_others(adapter: &Adapter, service: &Declared) -> Result<(), Mista
     let words = || Exposure::ALL.into_iter().map(|(word, _)| word).chain(["all"]);
     if let Some(word) = section.spare.iter().find(|given| words().all(|word| word != *given)) {
         return Err(unknown(format!("{field}.spare"), word, words()));
+    }
+    if let Some(other) = section.links.values().find(|name| adapter.service_named(name).is_none()) {
+        return Err(unknown(format!("{field}.links"), other, names(adapter)));
     }
     for (other, condition) in &section.after {
         let field = format!("{field}.after.{other}");

@@ -211,6 +211,7 @@ impl Adapter {
             is_served: self.is_served(declared),
             is_job: section.job,
             may_finish: self.may_finish(declared),
+            has_rule_for_end: section.may_finish.is_some(),
             is_load: self.is_load(declared),
             must_stay_up: section.restarts != RestartPolicy::Never || self.has_own_load(),
             disk_sharers: self.storage().machine_of(declared),

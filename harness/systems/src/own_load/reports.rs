@@ -1,6 +1,6 @@
 //! Follows the files of the SDKs while the programs write them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
@@ -18,9 +18,17 @@ pub(super) struct Reports {
     pub(super) is_set_up: bool,
     /// Number of evaluations of assertions since it was last reset.
     pub(super) evaluations: u64,
+    /// The evaluations in each file; none once it has repeated one.
+    distinct: BTreeMap<PathBuf, Option<BTreeSet<String>>>,
 }
 
 impl Reports {
+    /// Whether a file has evaluations, and none twice. That is how an SDK reports, so its silence does not
+    /// mean that the evaluations have ceased.
+    pub(super) fn has_only_first_evaluations(&self, file: &Path) -> bool {
+        self.distinct.get(file).is_some_and(Option::is_some)
+    }
+
     /// Reads the new lines of the files in this folder, and in its folders.
     pub(super) fn update(&mut self, folder: &Path) {
         let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten();
@@ -58,7 +66,13 @@ impl Reports {
         for line in bytes[..end].split(|&byte| byte == b'\n') {
             let report: Value = serde_json::from_slice(line).unwrap_or_default();
             self.is_set_up |= report["antithesis_setup"]["status"] == "complete";
-            self.evaluations += u64::from(report["antithesis_assert"]["hit"] == true);
+            let assertion = &report["antithesis_assert"];
+            if assertion["hit"] == true {
+                self.evaluations += 1;
+                let evaluation = format!("{} {}", assertion["message"], assertion["condition"]);
+                let distinct = self.distinct.entry(path.clone()).or_insert(Some(BTreeSet::new()));
+                distinct.take_if(|known| !known.insert(evaluation));
+            }
         }
         self.positions.insert(path, position + end as u64);
         Ok(())

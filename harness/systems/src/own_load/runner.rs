@@ -33,8 +33,9 @@ use crate::{Adapter, BoxFuture, Client, Completion, NodeStatus, Nodes, System, S
 const POLL: Duration = Duration::from_millis(250);
 /// Most channels that are kept for processes that commands have left behind. Each has a thread.
 const KEPT_CHANNELS_MAX: usize = 16;
-/// Time after the load in which an assertion must be evaluated.
+/// Time after the load in which an assertion must be evaluated, or a program with assertions must work.
 const GRACE: Duration = Duration::from_secs(10);
+const NO_EVALUATION: &str = "no assertion was evaluated";
 
 /// The clients of a system that brings its own load.
 pub(crate) struct TestCommands(Arc<Shared>);
@@ -90,6 +91,10 @@ impl TestCommands {
     }
 }
 
+async fn sent_segments(node: NodeId) -> Option<u64> {
+    live::ask(node, &LiveCommand::sent_segments()).await?.parse().ok()
+}
+
 impl Shared {
     /// Reads the new reports, and looks at all so far.
     fn with_reports<T>(&self, look: impl FnOnce(&mut Reports) -> T) -> T {
@@ -106,6 +111,31 @@ impl Shared {
                 count => return Completion::ok(Value::from(count)),
             }
         }
+    }
+
+    /// An SDK reports only the first evaluation with each result. So after the last heal it is enough that a
+    /// program has reported one, and still sends data. The operation then succeeds with 0 reports.
+    async fn await_silent_work(&self, invocation: &Invocation) -> Completion {
+        // The connections of the last health checks must be over.
+        sleep(2 * POLL).await;
+        // Other traffic does not replace a driver that has no result.
+        let has_drivers =
+            self.load.commands(self.workload).iter().any(|command| command.kind.is_driver());
+        let mut before = Vec::new();
+        for &node in self.nodes.iter().filter(|_| !has_drivers) {
+            let files =
+                self.channels.as_ref().map_or(Vec::new(), |channels| channels.files_of(node));
+            if files.iter().any(|file| self.reports.lock().has_only_first_evaluations(file)) {
+                before.extend(sent_segments(node).await.map(|count| (node, count)));
+            }
+        }
+        sleep(GRACE).await;
+        for (node, count) in before {
+            if sent_segments(node).await > Some(count) {
+                return Completion::ok(Value::from(0_u64));
+            }
+        }
+        Completion::fail(invocation, NO_EVALUATION)
     }
 
     /// Runs a command, and kills it if it is still running at the `deadline`.
@@ -227,7 +257,8 @@ impl Shared {
             ASSERT => tokio::select! {
                 biased;
                 evaluated = self.await_evaluation() => evaluated,
-                () = end(if is_last { GRACE } else { POLL }) => Completion::fail(invocation, "no assertion was evaluated"),
+                worked = self.await_silent_work(invocation), if is_last => worked,
+                () = end(POLL), if !is_last => Completion::fail(invocation, NO_EVALUATION),
             },
             _ if is_last => self.run_alone(node, invocation).await,
             _ => self.run(node, invocation, end(self.command_timeout)).await,

@@ -47,6 +47,10 @@ impl NodeControl for ClusterControl {
         self.cluster.has_finished(node)
     }
 
+    fn note_fault(&self) {
+        self.cluster.note_fault();
+    }
+
     fn stop_timeout(&self, node: NodeId) -> Option<Duration> {
         self.cluster.service_of(node).stop_timeout
     }

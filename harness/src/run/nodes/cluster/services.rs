@@ -182,7 +182,14 @@ impl Cluster {
                 "a program to report `antithesis_setup`, up to {limit:?} ({SETUP_HINT})"
             ));
         }
-        format!("waiting for {}", parts.join(", and for "))
+        let started = self.started.lock().clone();
+        let ended = started
+            .into_iter()
+            .filter(|node| !self.service_of(*node).is_job && self.has_finished(*node));
+        let ended = ended.map(|node| {
+            format!("; {node} of {} has ended with status 0", self.service_of(node).name)
+        });
+        format!("waiting for {}{}", parts.join(", and for "), String::from_iter(ended))
     }
 
     /// Fails if a node keeps ending, although no other service has been starting since this time.

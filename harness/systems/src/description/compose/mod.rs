@@ -1,14 +1,24 @@
 //! Compose files. `docs/reference/compose.md` is the manual.
 //!
 //! ```text
-//! compose.yaml ── docker compose config ──> JSON ── translate ──> the text of a description
+//! compose.yaml ── docker compose config ──> JSON ── forms ──> the model ── translate ──> a description
 //! ```
+//!
+//! Invariant: every key of a file is in the table of `keys.rs`, and has the form that it says, or the file
+//! is refused. So the translation takes a default only for a key that is missing.
 
+mod forms;
+mod keys;
+mod mounts;
+mod networks;
 mod privileges;
+mod remarks;
+mod role;
 mod service;
 #[cfg(test)]
 mod tests;
 mod translate;
+mod unresolved;
 mod variables;
 
 use std::collections::BTreeMap;
@@ -21,7 +31,7 @@ use platform::{find_program, output, short_command};
 use serde::Deserialize;
 use workloads::history::decode_text;
 
-use self::translate::NOTE;
+use self::remarks::NOTE;
 pub use self::variables::VariableHashes;
 use super::mistake::Mistake;
 use super::storage::Storage;
@@ -30,6 +40,8 @@ use crate::own_load::{Images, OwnLoad};
 
 /// The variable that names a file with the translation, for a process that cannot run `docker compose`.
 pub const RECORDED_TRANSLATION: &str = "BREAKWATER_COMPOSE";
+/// The label that says whether a service may end with status 0.
+pub(crate) const MAY_FINISH: &str = "breakwater.may-finish";
 /// The programs that read the YAML of a compose file.
 pub(super) const READERS: [&[&str]; 2] = [&["docker", "compose"], &["docker-compose"]];
 /// The files that `docker compose` finds by itself. It merges the first of the overrides into them.
@@ -106,8 +118,8 @@ pub fn explain_compose_file(path: &Path, here: &Path) -> Result<String, String> 
         &path.file_name().unwrap_or_default().to_string_lossy(),
     ));
     Ok(format!(
-        "# These roles are guesses. `doctor` also sees the test commands in images.\n{roles}\
-         # To overrule a guess, put its line into a TOML file with `format = 2` and `compose = {name}`.\n{text}"
+        "# The load and the groups are guesses. `doctor` also sees the test commands in images.\n{roles}\
+         # To overrule a role, put its line into a TOML file with `format = 2` and `compose = {name}`.\n{text}"
     ))
 }
 
@@ -138,10 +150,23 @@ fn read(path: &Path) -> Result<String, String> {
 /// The model of a compose file, with its anchors, variables, profiles and `env_file`s settled.
 fn model(path: &Path) -> Result<serde_json::Value, String> {
     let text = read(path)?;
-    let json = if is_json(path) { text } else { config(path)? };
-    serde_json::from_str(&json).map_err(|error| {
-        format!("it is not the JSON of `docker compose config --format json`: {error}")
-    })
+    let parse = |json: &str| {
+        serde_json::from_str::<serde_json::Value>(json).map_err(|error| {
+            format!("it is not the JSON of `docker compose config --format json`: {error}")
+        })
+    };
+    if !is_json(path) {
+        return parse(&config(path)?);
+    }
+    let model = parse(&text)?;
+    match unresolved::key(&model) {
+        Some(key) => {
+            parse(&config(path).map_err(|reason| {
+                format!("{} is not resolved: {reason}", output::one_line(&key))
+            })?)
+        }
+        None => Ok(model),
+    }
 }
 
 fn config(path: &Path) -> Result<String, String> {
