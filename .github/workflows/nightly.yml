@@ -143,8 +143,11 @@ jobs:
           restore-keys: results-
 
       - name: Merge the shards
-        run: chmod +x "$HARNESS" && .ci/nightly merge
+        run: |
+          export BREAKWATER_SITE_URL="${SITE_URL:-https://$GITHUB_REPOSITORY_OWNER.github.io/${GITHUB_REPOSITORY#*/}}"
+          chmod +x "$HARNESS" && .ci/nightly merge
         env:
+          SITE_URL: ${{ vars.SITE_URL }}
           NEW_BASELINE: ${{ inputs.new-baseline && 'yes' || '' }}
 
       - name: Pack this night, prune, and export the site

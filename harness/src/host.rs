@@ -90,3 +90,15 @@ pub(crate) fn cpu_time() -> std::time::Duration {
     let times = usages.into_iter().flatten().map(|usage| usage.user_time() + usage.system_time());
     std::time::Duration::from_micros(times.map(|time| time.num_microseconds().unsigned_abs()).sum())
 }
+
+/// The folders in /proc of the threads of a process; empty if it has ended.
+pub(crate) fn threads(process: u32) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten();
+    entries.flatten().map(|entry| entry.path()).collect()
+}
+
+/// The processes that such a thread has started.
+pub(crate) fn children(thread: &Path) -> Vec<u32> {
+    let text = std::fs::read_to_string(thread.join("children")).unwrap_or_default();
+    text.split_whitespace().flat_map(str::parse).collect()
+}

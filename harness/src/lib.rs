@@ -41,6 +41,7 @@ mod campaign;
 pub mod cli;
 mod comparison;
 mod compat;
+mod crash_points;
 #[cfg(all(test, feature = "store"))]
 mod documents;
 mod explain;
@@ -52,6 +53,7 @@ pub mod host;
 #[cfg(test)]
 mod layers;
 pub mod library;
+mod night;
 #[cfg(feature = "store")]
 mod planted;
 #[doc(hidden)]

@@ -17,6 +17,9 @@ inputs:
   accepted:
     description: The file with your accepted findings; by default accepted-findings.toml, if it exists
     default: ""
+  waive:
+    description: Parts without which the search may pass, separated by commas; a result with exit code 2 names them
+    default: ""
   name:
     description: Tells several searches of one repository apart, in caches and artifacts
     default: hunt
@@ -65,6 +68,7 @@ runs:
         WORLD: ${{ inputs.world }}
         SETTINGS: ${{ inputs.settings }}
         ACCEPTED: ${{ inputs.accepted }}
+        WAIVE: ${{ inputs.waive }}
 
     - name: Save the searches
       if: always() && hashFiles('breakwater-results/hunt/*/hunt.json') != ''

@@ -55,13 +55,15 @@ pub struct Judged<'a> {
     pub results: Results,
     pub(crate) recording: Recording<'a>,
     pub(crate) measurement: Measurement<'a>,
+    /// A sentence for the terminal about assertions that may have been lost.
+    pub(crate) warning: Option<String>,
 }
 
 impl<'a> Judged<'a> {
     /// Adds the figures to results that were made earlier.
     pub(crate) fn again(folder: &Path, recording: Recording<'a>, results: &Results) -> Judged<'a> {
         let measurement = Measurement::new(recording, LoadRecord::read(folder));
-        Judged { results: results.clone(), recording, measurement }
+        Judged { results: results.clone(), recording, measurement, warning: None }
     }
 }
 
@@ -132,7 +134,7 @@ pub fn judge<'a>(
     };
     results.summary = summary(folder, recording, &results, &measurement.figures);
     results.summary.extend(assertions.unevaluated().map(|sentence| format!(" {sentence}.")));
-    Judged { results, recording, measurement }
+    Judged { results, recording, measurement, warning: assertions.warning() }
 }
 
 fn code(verdict: Verdict, recovery: RecoveryOutcome, facts: &RunFacts) -> i32 {

@@ -85,7 +85,8 @@ pub fn write_results(
 
 /// The same for a run whose figures are at hand.
 pub fn write_judged(folder: &Path, judged: &Judged<'_>) -> Result<PathBuf, WriteError> {
-    let Judged { results, recording: Recording { run, facts, faults, .. }, measurement } = judged;
+    let Judged { results, recording: Recording { run, facts, faults, .. }, measurement, .. } =
+        judged;
     write_json(&folder.join("results.json"), judged)?;
     let log = interval_log::render(measurement, facts.began_at.unwrap_or_default());
     write_atomically(&folder.join(interval_log::FILE), log.as_bytes())?;
@@ -109,8 +110,9 @@ pub fn write_report(
 }
 
 fn write_page(folder: &Path, judged: &Judged<'_>) -> Result<PathBuf, WriteError> {
-    let Judged { results, recording: Recording { run, facts, events, faults }, measurement } =
-        judged;
+    let Judged {
+        results, recording: Recording { run, facts, events, faults }, measurement, ..
+    } = judged;
     let logs = node_logs(folder);
     let lines = node_log::of_run(folder, facts);
     let input =

@@ -1,18 +1,20 @@
 //! The final summary of a run on a terminal: always the same few lines in the same order.
 
 use std::io::IsTerminal;
+use std::path::Path;
 
 use record::output::one_line;
 use record::{FaultOutcome, FaultRecord};
 use workloads::checker::{Anomaly, Check, Counterexample, CounterexampleOperation, Verdict};
 
 use crate::analysis::Judged;
+use crate::assertions::Assertions;
 use crate::exit_code::Exit;
 use crate::figures::{Figures, Recording};
 use crate::latency::LatencyPercentiles;
 use crate::numbers::{FunctionCounts, LatencyScope, RecoveryOutcome};
 use crate::results::{Results, RunFacts, RunInfo};
-use crate::{assertions, disk_losses, figure_lines, shown, words};
+use crate::{disk_losses, figure_lines, shown, words};
 
 /// Whether escape sequences may be used. Colour only repeats what the words say.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,13 +73,20 @@ pub fn summary_with_faults(
     report: &str,
     colour: Colour,
 ) -> String {
-    render(Recording { run, facts, events: &[], faults }, results, None, report, colour)
+    render(Recording { run, facts, events: &[], faults }, results, None, None, report, colour)
 }
 
 /// The whole summary, with availability and failover. `report` is the path of the report.
 pub fn summary_of(judged: &Judged<'_>, report: &str, colour: Colour) -> String {
     let recording = Recording { facts: &judged.results.facts, ..judged.recording };
-    render(recording, &judged.results, Some(&judged.measurement.figures), report, colour)
+    render(
+        recording,
+        &judged.results,
+        Some(&judged.measurement.figures),
+        judged.warning.as_deref(),
+        report,
+        colour,
+    )
 }
 
 /// The same from the files of a run. `figures` are none for a run of an earlier release.
@@ -90,13 +99,15 @@ pub fn summary_with_figures(
     report: &str,
 ) -> String {
     let recording = Recording { run, facts: &results.facts, events: &[], faults };
-    render(recording, results, figures, report, Colour::Never)
+    let warning = Path::new(report).parent().and_then(|run| Assertions::read(run).warning());
+    render(recording, results, figures, warning.as_deref(), report, Colour::Never)
 }
 
 fn render(
     Recording { run, facts, faults, .. }: Recording<'_>,
     results: &Results,
     figures: Option<&Figures>,
+    warning: Option<&str>,
     report: &str,
     colour: Colour,
 ) -> String {
@@ -121,7 +132,7 @@ fn render(
     for (position, check) in results.checks.iter().enumerate() {
         line(if position == 0 { "checks" } else { "" }, check_text(check, colour));
     }
-    if let Some(warning) = assertions::warning_in(&results.summary) {
+    if let Some(warning) = warning {
         line("warning", one_line(warning));
     }
     line("operations", operations_text(results));

@@ -20,7 +20,8 @@ use nix::unistd::Pid;
 use platform::own_process::hangup_is_ignored;
 use report::exit_code::Exit;
 
-use crate::run::process::command_line;
+use crate::host;
+use crate::run::process::{command_line, overtime};
 
 /// Signals that stop a run. They are blocked, and received by [`ChildRuns::wait_until`] together
 /// with SIGCHLD.
@@ -69,6 +70,7 @@ impl ChildRuns {
         &self,
         arguments: impl IntoIterator<Item = OsString>,
         output: Option<(Stdio, Stdio)>,
+        overtime_file: Option<PathBuf>,
     ) -> io::Result<Child> {
         let mut command = Command::new(&self.own);
         command
@@ -76,6 +78,7 @@ impl ChildRuns {
             .env(command_line::PROGRAM, command_line::program())
             .envs(command_line::embedding())
             .envs(images::environment())
+            .envs(overtime_file.map(|file| (overtime::VARIABLE, file)))
             .process_group(0);
         if let Some((stdout, stderr)) = output {
             command.stdin(Stdio::null()).stdout(stdout).stderr(stderr);
@@ -122,6 +125,14 @@ impl ChildRuns {
 /// Passes a signal on to a run. If the run has ended, the next wait notices.
 pub(crate) fn pass_on(child: &Child, signal: Signal) {
     let _ = kill(Pid::from_raw(child.id().cast_signed()), signal);
+}
+
+/// Sends a signal to the tracer of a sealed run. While the tracer is stopped, virtual time stands still.
+pub(super) fn signal_tracer(run: &Child, signal: Signal) {
+    for tracer in host::threads(run.id()).iter().flat_map(|thread| host::children(thread)) {
+        // Its world may have ended.
+        let _ = kill(Pid::from_raw(tracer.cast_signed()), signal);
+    }
 }
 
 /// The exit of a run. A run that was ended by a signal was stopped from outside, or counts as

@@ -1,7 +1,8 @@
-//! The results of negative controls, and the child process that makes them for a search.
+//! The results of negative controls, and the child process that makes them for a night.
 //!
-//! `doctor` makes the controls. It enters namespaces, which the process of a search must not.
+//! `doctor` makes the controls. It enters namespaces, which the process of a night must not.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::File;
 use std::path::Path;
@@ -30,6 +31,9 @@ const TIMEOUT: Duration = Duration::from_secs(600);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Control {
     pub(crate) workload: String,
+    /// The system, settings and world, in a night that has several.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) setting: String,
     pub(crate) observed: Observed,
 }
 
@@ -41,9 +45,23 @@ pub(crate) enum Observed {
     /// No operation succeeded without the nodes. The loss of their data need not show.
     OutageOnly { reason: String },
     /// A test template has noticed that its servers were killed, or cannot run without them.
-    OfTemplate { sentence: String },
+    OfTemplate {
+        sentence: String,
+        /// The commands that evaluated `sometimes` assertions and found none true, with those of the
+        /// assertions that no other command found true either.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        idle: BTreeMap<String, BTreeSet<String>>,
+    },
+    /// The test commands run only in the containers of the servers, which therefore cannot be killed.
+    Missing,
     /// The test passes on a broken system.
-    Unnoticed { reason: String, hint: String },
+    Unnoticed {
+        reason: String,
+        hint: String,
+        /// Whether the cause is data that disk faults cannot reach.
+        #[serde(default)]
+        is_about_disks: bool,
+    },
     /// The cluster did not get so far that it could be broken.
     NotMade { reason: String },
 }
@@ -60,7 +78,8 @@ impl Control {
                 format!("fails without the nodes; without their data it is {verdict}")
             }
             Observed::OutageOnly { reason } => format!("fails without the nodes; {reason}"),
-            Observed::OfTemplate { sentence } => sentence.clone(),
+            Observed::OfTemplate { sentence, .. } => sentence.clone(),
+            Observed::Missing => "missing: no test command runs apart from the servers".to_owned(),
             Observed::Unnoticed { reason, .. } => format!("unnoticed: {reason}"),
             Observed::NotMade { reason } => format!("not made: {reason}"),
         }
@@ -69,6 +88,7 @@ impl Control {
     pub(crate) fn hint(&self) -> Option<&str> {
         match &self.observed {
             Observed::Unnoticed { hint, .. } => Some(hint),
+            Observed::Missing => Some("move the test template into a service of its own"),
             _ => None,
         }
     }
@@ -89,7 +109,8 @@ pub(crate) fn make(
     files::write_json(&folder.join(SPECS), &specs)?;
     let output = File::create(folder.join(OUTPUT))?;
     let arguments = [OsString::from("doctor"), "--controls-in".into(), folder.into()];
-    let mut child = runs.start(arguments, Some((output.try_clone()?.into(), output.into())))?;
+    let mut child =
+        runs.start(arguments, Some((output.try_clone()?.into(), output.into())), None)?;
     let mut deadline = Some(Instant::now() + specs.iter().map(timeout).sum::<Duration>());
     let status = loop {
         if let Some(status) = child.try_wait()? {
@@ -108,6 +129,7 @@ pub(crate) fn make(
     let tail = node_logs::tail(&folder.join(OUTPUT), OUTPUT_LINES);
     let missing = specs.iter().skip(controls.len()).map(|spec| Control {
         workload: spec.workload.clone(),
+        setting: String::new(),
         observed: Observed::NotMade { reason: format!("its process ended ({status}): {tail}") },
     });
     controls.extend(missing);

@@ -6,15 +6,17 @@ use std::path::Path;
 use nemesis::FaultClass;
 use record::FaultRecord;
 use report::exit_code::Exit;
+use report::numbers::RecoveryOutcome;
 use report::recorded_run::{self, RecordedRun};
 use report::results::{DESCRIPTION, Results, RunInfo};
+use systems::own_load::is_final_check;
 use workloads::checker::{Check, Verdict};
 use workloads::history::EventKind;
 
 use super::pool::ChildRun;
 use crate::failure::{
-    ASSERTIONS, Conditions, EarlyFailure, Evidence, Failure, Gap, GapKind, Needs, RECOVERY, START,
-    Signature, judges_history,
+    ASSERTIONS, COMMANDS, Conditions, ENDS, EarlyFailure, Evidence, Failure, Faults, Gap, GapKind,
+    Needs, RECOVERY, START, Signature, judges_history,
 };
 use crate::run::{RunSpec, SETTINGS, combined, failures};
 
@@ -23,6 +25,8 @@ pub(crate) const SYSTEM_OPTIONS: [&str; 7] =
     ["disk-model", "first-start", "fsync", "setup", "shards", "snapshot-entries", "storage"];
 /// The check of the gap of a run that ended without results, or whose harness failed.
 pub(crate) const HARNESS: &str = "harness";
+/// The same for a run whose options were refused.
+pub(crate) const USAGE: &str = "usage";
 const EXERCISED: &str = "exercised";
 /// Lines of stderr that explain a run without results.
 const STDERR_LINES: usize = 4;
@@ -34,13 +38,41 @@ impl ChildRun {
             .as_deref()
             .map(|folder| read(folder, self.results.as_ref()))
             .unwrap_or_default();
-        if self.results.as_ref().is_none_or(|results| results.exit() != self.exit) {
+        let reason =
+            || format!("exit code {}: {}", self.exit.code(), self.stderr_tail(STDERR_LINES));
+        if !self.has_results() {
+            let check = if self.exit == Exit::BadUsage { USAGE } else { HARNESS };
+            evidence.gaps.push(Gap::new(GapKind::Missed, check, reason()));
+        }
+        if self
+            .folder
+            .as_deref()
+            .is_some_and(|run| has_load(run) && (self.results.is_none() || !has_ended(run)))
+        {
             let reason =
-                format!("exit code {}: {}", self.exit.code(), self.stderr_tail(STDERR_LINES));
-            evidence.gaps.push(Gap::new(GapKind::Missed, HARNESS, reason));
+                format!("the run ended before its cluster was seen to recover; {}", reason());
+            evidence.gaps.insert(0, Gap::new(GapKind::Undecided, RECOVERY, reason));
         }
         evidence
     }
+
+    /// The evidence for a command that asks about a history. A run without results has only gaps.
+    pub(crate) fn evidence_of_history(&self, faults: Faults) -> Evidence {
+        let mut evidence = self.evidence();
+        evidence.failures.retain(|_| self.has_results());
+        evidence.gaps.retain(|gap| faults.require(&gap.check));
+        evidence
+    }
+}
+
+/// Whether the load of the run in this folder has begun.
+pub(super) fn has_load(run: &Path) -> bool {
+    run.join("history.jsonl").metadata().is_ok_and(|history| history.len() > 0)
+}
+
+/// Whether the run in this folder has stopped its nodes, so that only the judging is left.
+pub(super) fn has_ended(run: &Path) -> bool {
+    run.join("facts.json").exists()
 }
 
 /// The evidence of the run in this folder.
@@ -58,7 +90,10 @@ fn read(run: &Path, results: Option<&Results>) -> Evidence {
     let faults = recorded_run::faults(run).unwrap_or_default();
     let mut failures = failures::read(run);
     let mut gaps = results.map(gaps).unwrap_or_default();
-    // A busy machine can delay a start. A search makes a failure of a start that never succeeds.
+    for gap in gaps.iter_mut().filter(|gap| gap.check == COMMANDS && has_hung_command(run)) {
+        gap.kind = GapKind::Undecided;
+    }
+    // A busy machine can delay a start. A night allows for that, and makes a failure of this gap.
     let is_slow_start = |failure: &mut Failure| {
         failure.signature.check == START && failure.signature.ended.is_none()
     };
@@ -77,6 +112,13 @@ fn read(run: &Path, results: Option<&Results>) -> Evidence {
         failures.retain(|failure| !is_recovery(failure));
         let reason =
             format!("a node does not serve, but `{}` could not be healed", fault.description);
+        gaps.push(Gap::new(GapKind::Undecided, RECOVERY, reason));
+    } else if let Some(results) = results
+        && results.recovery.outcome == RecoveryOutcome::NotRecovered
+        && let Some(cause) = results.facts.harness_failures.first()
+    {
+        let reason =
+            format!("{}, perhaps because the harness failed: {cause}", results.recovery.summary);
         gaps.push(Gap::new(GapKind::Undecided, RECOVERY, reason));
     } else if failures.is_empty()
         && results
@@ -114,6 +156,19 @@ fn still_serves(run: &Path) -> bool {
     })
 }
 
+/// Whether a final check has no result, or another test command still hung when the system had to serve.
+fn has_hung_command(run: &Path) -> bool {
+    RecordedRun::read(run).is_ok_and(|RecordedRun { facts, events, .. }| {
+        let due = facts.final_heal.unwrap_or(u64::MAX).saturating_add(facts.recovery_limit);
+        let mut unanswered = events
+            .iter()
+            .filter(|it| it.kind == EventKind::Info && it.f != record::commands::ASSERT);
+        unanswered.any(|it| {
+            it.time > due && !facts.interrupted || it.value.as_str().is_some_and(is_final_check)
+        })
+    })
+}
+
 fn gaps(results: &Results) -> Vec<Gap> {
     let of_check = |check: &Check| {
         let is_checker = judges_history(&check.name) || check.name == ASSERTIONS;
@@ -130,6 +185,12 @@ fn gaps(results: &Results) -> Vec<Gap> {
             Verdict::Invalid if is_checker && check.reason.is_some() => GapKind::Undecided,
             Verdict::Valid | Verdict::Invalid => return None,
             Verdict::Unknown if is_checker && !had_nothing => GapKind::Undecided,
+            // The service that has ended may have crashed.
+            Verdict::Unknown if check.name == ENDS => GapKind::Undecided,
+            // A stopped run does not wait for final reads that fail.
+            Verdict::Unknown if check.name == "final-reads" && results.facts.interrupted => {
+                GapKind::Undecided
+            }
             Verdict::Unknown => GapKind::Missed,
         };
         let reason = check.reason.as_ref().unwrap_or(&check.summary).clone();

@@ -14,14 +14,6 @@ const JOB_PAGE: &str = "GITHUB_STEP_SUMMARY";
 const ITEMS_MAX: usize = 40;
 const CHARACTERS_MAX: usize = 600;
 
-/// A failed run, or a finding.
-pub(crate) struct Failure {
-    pub(crate) title: String,
-    pub(crate) details: String,
-    /// The shell command that repeats it.
-    pub(crate) command: String,
-}
-
 /// A Markdown document. All texts are escaped, because they can come from the system under test.
 pub(crate) struct JobSummary(String);
 
@@ -43,26 +35,26 @@ impl JobSummary {
         self.0 += &block(&output::printable(text.trim_end()));
     }
 
-    /// Adds a section, unless there are no failures.
-    pub(crate) fn failures(&mut self, heading: &str, failures: &[Failure]) {
-        self.section(heading, failures, |Failure { title, details, command }| {
-            format!("#### {}\n\n{}\n\n{}", escaped(title), escaped(details), block(command))
-        });
+    /// Adds a table. Its cells are Markdown already; see [`escaped`].
+    pub(crate) fn table<const N: usize>(&mut self, head: [&str; N], rows: &[[String; N]]) {
+        self.0 += &format!("| {} |\n|{}\n", head.join(" | "), "---|".repeat(N));
+        self.lines(rows.iter().map(|row| format!("| {} |\n", row.join(" | "))));
     }
 
     /// Adds a section, unless there are no lines.
     pub(crate) fn list(&mut self, heading: &str, lines: &[impl AsRef<str>]) {
-        self.section(heading, lines, |line| format!("- {}\n", escaped(line.as_ref())));
+        if !lines.is_empty() {
+            self.0 += &format!("### {heading} ({})\n\n", lines.len());
+            self.lines(lines.iter().map(|line| format!("- {}\n", escaped(line.as_ref()))));
+        }
     }
 
-    fn section<T>(&mut self, heading: &str, items: &[T], render: impl Fn(&T) -> String) {
-        if items.is_empty() {
-            return;
-        }
-        let shown: String = items.iter().take(ITEMS_MAX).map(render).collect();
-        self.0 += &format!("### {heading} ({})\n\n{}\n\n", items.len(), shown.trim_end());
-        if items.len() > ITEMS_MAX {
-            self.paragraph(&format!("{} more are not shown.", items.len() - ITEMS_MAX));
+    fn lines(&mut self, lines: impl ExactSizeIterator<Item = String>) {
+        let more = lines.len().saturating_sub(ITEMS_MAX);
+        self.0.extend(lines.take(ITEMS_MAX));
+        self.0.push('\n');
+        if more > 0 {
+            self.paragraph(&format!("{more} more are not shown."));
         }
     }
 
@@ -91,7 +83,7 @@ fn block(text: &str) -> String {
 
 /// The text as one line without markup. GitHub makes a link of a bare address, backslashes included, so
 /// an address becomes an autolink, in which nothing has a meaning.
-fn escaped(text: &str) -> String {
+pub(crate) fn escaped(text: &str) -> String {
     let text = words::shorten(text.trim(), CHARACTERS_MAX);
     let mut rest = &text[..];
     let mut line = String::new();
@@ -129,15 +121,12 @@ mod tests {
     #[test]
     fn text_of_a_system_stays_text() {
         let mut summary = JobSummary::new("<b>");
-        let failure = Failure {
-            title: "![x](y)".to_owned(),
-            details: "1. lost\n# `key`".to_owned(),
-            command: "echo '\n```\r<i>'".to_owned(),
-        };
-        summary.failures("New", &[failure]);
+        summary.heading("![x](y)");
+        summary.paragraph("1. lost\n# `key`");
+        summary.code("echo '\n```\n<i>'");
         assert_eq!(
             summary.text(),
-            "## \\<b\\>\n\n### New (1)\n\n#### !\\[x\\](y)\n\n1\\. lost \\# \\`key\\`\n\n    \
+            "## \\<b\\>\n\n### !\\[x\\](y)\n\n1\\. lost \\# \\`key\\`\n\n    \
              echo '\n    ```\n    <i>'\n\n"
         );
     }

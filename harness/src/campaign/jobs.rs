@@ -1,45 +1,28 @@
 //! Makes the runs of a night: several at the same time, until all are done or the time is up.
 
 use std::collections::VecDeque;
-use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
-use nix::sys::signal::Signal;
-use platform::output;
 use report::exit_code::Exit;
+use report::recorded_run::RecordedRun;
 
 use super::child_runs::ChildRuns;
-use super::folder::{RUNS, now};
+use super::evidence::has_load;
+use super::folder::RUNS;
 use super::overruns::Overruns;
 use super::pool::{ChildRun, Pool, Request};
 use super::run_record::RunRecord;
+use super::running::Running;
 use crate::failure::Evidence;
-use crate::run::RunSpec;
+use crate::run::{RunSpec, judging};
 
 /// Duration of a run besides its time limit: start, last operations, judging.
 pub(crate) const OVERHEAD: Duration = Duration::from_secs(12);
 /// Whole duration of a short sealed run.
 const SHORT_RUN: Duration = Duration::from_secs(3);
-/// Time between two looks for short runs that take too long.
-const OVERRUN_INTERVAL: Duration = Duration::from_secs(1);
-
-/// A signal for the runs that outlast the deadline.
-#[derive(Clone, Copy)]
-struct LateSignal {
-    /// Its time after the deadline.
-    grace_periods: u32,
-    signal: Signal,
-    is_for_real_runs: bool,
-}
-
-/// After the first signal a run heals its faults, waits for the recovery and judges its history. The
-/// second one ends a sealed world at once, which then tells whether a node spins.
-const LATE_SIGNALS: [LateSignal; 3] = [
-    LateSignal { grace_periods: 1, signal: Signal::SIGTERM, is_for_real_runs: true },
-    LateSignal { grace_periods: 3, signal: Signal::SIGTERM, is_for_real_runs: false },
-    LateSignal { grace_periods: 4, signal: Signal::SIGKILL, is_for_real_runs: true },
-];
+/// Time between two looks at the runs, and at the source of further runs.
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A run to make.
 #[derive(Debug, Clone, PartialEq)]
@@ -54,6 +37,8 @@ pub(crate) struct Job {
     pub(crate) is_repetition: bool,
     /// Whether it is a sealed run of a few seconds, which is stopped if it takes far longer than others.
     pub(crate) is_short: bool,
+    /// Whether it is returned after all earlier runs, so that the number of jobs changes no result.
+    pub(crate) keeps_order: bool,
 }
 
 /// The limits of a night.
@@ -73,10 +58,6 @@ impl Limits {
     /// One run after the other, each to its end, and without repetitions.
     pub(crate) const ONE_AT_A_TIME: Limits =
         Limits { jobs: 1, deadline: None, grace: None, reruns: 0 };
-
-    fn time_of(&self, late: &LateSignal) -> Option<Instant> {
-        Some(self.deadline? + self.grace? * late.grace_periods)
-    }
 }
 
 /// A job whose run has ended.
@@ -87,16 +68,6 @@ pub(crate) struct EndedJob {
     pub(crate) evidence: Evidence,
     /// Whether it was stopped because the budget was used up.
     pub(crate) is_late: bool,
-}
-
-struct Running {
-    job: Job,
-    out: PathBuf,
-    started: String,
-    /// Number of signals that it got because it took too long.
-    signals: usize,
-    /// Whether it got one because the budget was used up.
-    is_late: bool,
 }
 
 /// Makes all jobs in the folder of a night, and further ones from `more` while there is time. Calls
@@ -112,38 +83,33 @@ pub(crate) fn execute(
 ) -> anyhow::Result<()> {
     let mut waiting: VecDeque<Job> = jobs.into();
     let mut pool = Pool::new(runs, limits.jobs);
-    let mut late_signals = LATE_SIGNALS.iter().peekable();
+    pool.grants_overtime = true;
+    let stop_at = limits.deadline.zip(limits.grace).map(|(deadline, grace)| deadline + grace);
     let mut overruns = Overruns::default();
     loop {
-        while pool.has_free_slot() {
-            if waiting.is_empty() && limits.deadline.is_some() {
+        let is_quiet = !pool.is_stopped() && pool.running().any(Running::asks_for_quiet);
+        while pool.has_free_slot() && !is_quiet {
+            if waiting.is_empty() {
                 waiting = more().into();
             }
             let Some(job) = next_in_time(&mut waiting, limits) else { break };
-            start(&mut pool, root, job)?;
+            let out = root.join(RUNS).join(&job.slot);
+            let request = Request::new(job.spec.clone(), &out);
+            pool.start(Running::new(job, out), request)?;
         }
         if pool.is_empty() {
             return Ok(());
         }
-        let is_due =
-            |late: &&LateSignal| limits.time_of(late).is_some_and(|time| time <= Instant::now());
-        if let Some(late) = late_signals.next_if(is_due) {
-            signal_late_runs(&mut pool, *late);
+        let is_late = stop_at.is_some_and(|time| time <= Instant::now());
+        for (running, child) in pool.processes() {
+            running.set_paused(child, is_quiet);
+            running.enforce_limits(child, is_late, overruns.limit());
         }
-        pool.signal_each(|running, age| {
-            let signal = overruns.signal(age, running.signals);
-            signal.filter(|_| running.job.is_short).inspect(|_| running.signals += 1)
-        });
-        let has_short_run = pool.running().any(|running| running.job.is_short);
-        // `more` may hold a run back until the machine has room.
-        let may_get_more = pool.has_free_slot() && waiting.is_empty() && limits.deadline.is_some();
-        let next_look = (has_short_run || may_get_more).then(|| Instant::now() + OVERRUN_INTERVAL);
-        let next_signal = late_signals.peek().and_then(|late| limits.time_of(late));
-        pool.wait(next_signal.into_iter().chain(next_look).min())?;
-        while let Some((running, run)) = pool.take_ended() {
+        pool.wait(Some(Instant::now() + LOOK_INTERVAL))?;
+        while let Some((running, run)) = pool.take_ended(|running| running.job.keeps_order) {
             if !running.job.is_short {
                 overruns.add_unlimited(run.took);
-            } else if running.signals == 0 {
+            } else if running.stopped.is_none() {
                 overruns.add(run.took);
             }
             if run.interrupted && !matches!(run.exit, Exit::Invalid | Exit::NotRecovered) {
@@ -159,30 +125,18 @@ pub(crate) fn execute(
     }
 }
 
-fn start(pool: &mut Pool<'_, Running>, root: &Path, job: Job) -> io::Result<()> {
-    let out = root.join(RUNS).join(&job.slot);
-    let request = Request::new(job.spec.clone(), &out);
-    pool.start(Running { job, out, started: now(), signals: 0, is_late: false }, request)
-}
-
-fn signal_late_runs(pool: &mut Pool<'_, Running>, late: LateSignal) {
-    pool.signal_each(|Running { job, is_late, .. }, _| {
-        (late.is_for_real_runs || job.spec.is_sealed()).then(|| {
-            *is_late = true;
-            let name = format!("{}, seed {}", job.name, job.seed);
-            output::note(&format!(
-                "the budget is used up: sending {} to the run {name}",
-                late.signal
-            ));
-            late.signal
-        })
-    });
-}
-
-fn finish(root: &Path, running: Running, run: ChildRun) -> EndedJob {
+fn finish(root: &Path, running: Running, mut run: ChildRun) -> EndedJob {
+    let is_cut_off = run.results.is_none();
+    if let Some(folder) = run.folder.as_deref().filter(|folder| is_cut_off && has_load(folder))
+        && let Ok(recorded) = RecordedRun::read(folder)
+        && let Ok(judged) = judging::judge_recorded(folder, &recorded)
+    {
+        run.exit = judged.results.exit();
+        run.results = Some(judged.results);
+    }
     let evidence = run.evidence();
     let mut record = RunRecord::new(root, &running.job, running.started, &run, &evidence);
-    if (running.signals > 0 || running.is_late) && run.results.is_none() {
+    if running.stopped.is_some() && is_cut_off {
         let reason = match running.is_late {
             true => "when the budget and its --grace were used up",
             false => "far longer than other runs take",
@@ -200,7 +154,15 @@ impl Job {
     /// A first run in real time, or one that may take as long.
     pub(crate) fn new(name: &str, spec: RunSpec, seed: u64, slot: String) -> Job {
         let spec = spec.seed(seed);
-        Job { name: name.to_owned(), spec, seed, slot, is_repetition: false, is_short: false }
+        Job {
+            name: name.to_owned(),
+            spec,
+            seed,
+            slot,
+            is_repetition: false,
+            is_short: false,
+            keeps_order: false,
+        }
     }
 
     /// The same run several times, each in a folder of its own.

@@ -2,7 +2,7 @@
 //! a run share.
 //!
 //! ```text
-//! Job (a RunSpec) ── jobs: limits ── pool ── child_runs ──> ChildRun ──> Evidence, Outcome
+//! Job (a RunSpec) ── jobs: limits ── pool ── child_runs ──> ChildRun ──> Evidence
 //!                                                              └──> RunRecord ──> folder, page, summary
 //! ```
 //!
@@ -18,11 +18,13 @@ pub(crate) mod folder;
 pub(crate) mod job_summary;
 pub(crate) mod jobs;
 pub(crate) mod key_figures;
-pub(crate) mod outcome;
+pub(crate) mod machine;
+pub(crate) mod maps;
 mod overruns;
 pub(crate) mod page;
 pub(crate) mod pool;
 pub(crate) mod run_record;
+mod running;
 pub(crate) mod seeds;
 pub(crate) mod series;
 pub(crate) mod shards;

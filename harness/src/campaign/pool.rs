@@ -18,8 +18,7 @@ use report::recorded_run;
 use report::results::Results;
 
 use super::child_runs::{ChildRuns, WaitEnd, exit, pass_on};
-use super::file_tree::empty_folder;
-use super::outcome::{Faults, Outcome};
+use super::file_tree::{empty_folder, remove_file};
 use crate::run::RunSpec;
 use crate::run::logs::node_logs;
 use crate::run::process::command_line;
@@ -31,7 +30,9 @@ const STDERR: &str = "stderr.txt";
 /// Lines of stderr that explain a run without results.
 const STDERR_LINES: usize = 12;
 /// The link to its folder that a run creates in its `--out`.
-const LATEST: &str = "latest";
+pub(super) const LATEST: &str = "latest";
+/// The file there with which a run asks for a quiet machine.
+pub(super) const OVERTIME: &str = "overtime";
 
 /// A run to make.
 #[derive(Debug)]
@@ -91,8 +92,18 @@ impl ChildRun {
         Some(Duration::from_nanos((serving - self.began_at.as_nanosecond()).try_into().ok()?))
     }
 
-    pub(crate) fn outcome(&self, faults: Faults) -> Outcome {
-        Outcome::new(self.exit, self.results.as_ref(), faults)
+    /// Its share in the exit code of a command. Without results that agree, exit code 0 proves nothing.
+    pub(crate) fn verdict(&self) -> Exit {
+        if self.exit == Exit::Valid && !self.has_results() {
+            Exit::HarnessFailure
+        } else {
+            self.exit
+        }
+    }
+
+    /// Whether it has results that agree with the exit code of its process.
+    pub(super) fn has_results(&self) -> bool {
+        self.results.as_ref().is_some_and(|results| results.exit() == self.exit)
     }
 
     /// The folder of a run that has results.
@@ -168,6 +179,8 @@ struct Streams {
 pub(crate) struct Pool<'a, T> {
     runs: &'a ChildRuns,
     jobs: usize,
+    /// Whether real runs get more time on a busy machine.
+    pub(super) grants_overtime: bool,
     /// In the order of their starts.
     started: VecDeque<Started<T>>,
 }
@@ -175,7 +188,7 @@ pub(crate) struct Pool<'a, T> {
 impl<'a, T> Pool<'a, T> {
     /// A pool for this number of concurrent runs.
     pub(crate) fn new(runs: &'a ChildRuns, jobs: usize) -> Pool<'a, T> {
-        Pool { runs, jobs, started: VecDeque::new() }
+        Pool { runs, jobs, grants_overtime: false, started: VecDeque::new() }
     }
 
     /// Whether this process was asked to stop.
@@ -208,15 +221,19 @@ impl<'a, T> Pool<'a, T> {
                 let mut arguments = spec.child_arguments().map_err(io::Error::other)?;
                 arguments.extend(["--out".into(), out.clone().into()]);
                 std::fs::create_dir_all(&out)?;
-                // A run that was killed may have left it, and its results are not those of this one.
-                match std::fs::remove_file(out.join(LATEST)) {
-                    Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-                    _ => {}
+                // A run that was killed may have left them.
+                for name in [LATEST, OVERTIME] {
+                    remove_file(&out.join(name)).map_err(io::Error::other)?;
                 }
                 let stdout = File::create(out.join("stdout.txt"))?;
                 let stderr = File::create(out.join(STDERR))?;
+                let overtime = std::path::absolute(out.join(OVERTIME))?;
                 folder = Some(out);
-                self.runs.start(arguments, Some((stdout.into(), stderr.into())))?
+                self.runs.start(
+                    arguments,
+                    Some((stdout.into(), stderr.into())),
+                    self.grants_overtime.then_some(overtime),
+                )?
             }
             Request::OwnCommand { seed, is_held } => {
                 let mut arguments = command_line::arguments();
@@ -230,7 +247,7 @@ impl<'a, T> Pool<'a, T> {
                         streams.stderr.try_clone()?.into(),
                     ));
                 }
-                self.runs.start(arguments, output)?
+                self.runs.start(arguments, output, None)?
             }
         };
         let began = Instant::now();
@@ -268,9 +285,10 @@ impl<'a, T> Pool<'a, T> {
         }
     }
 
-    /// Returns any run that has ended, without waiting.
-    pub(crate) fn take_ended(&mut self) -> Option<(T, ChildRun)> {
-        self.take(self.started.iter().position(|run| run.end.is_some())?)
+    /// Returns a run that has ended, without waiting. A run that `keeps_order` overtakes no other run.
+    pub(crate) fn take_ended(&mut self, keeps_order: fn(&T) -> bool) -> Option<(T, ChildRun)> {
+        let position = self.started.iter().position(|run| run.end.is_some())?;
+        self.take(if keeps_order(&self.started[position].tag) { 0 } else { position })
     }
 
     /// Waits until a run may have ended, a stop signal has arrived, or the deadline has passed.
@@ -300,13 +318,12 @@ impl<'a, T> Pool<'a, T> {
         }
     }
 
-    /// Sends each run that has not ended the signal that `choose` gives for its tag and its age.
-    pub(crate) fn signal_each(&mut self, choose: impl Fn(&mut T, Duration) -> Option<Signal>) {
-        for run in self.started.iter_mut().filter(|run| run.end.is_none()) {
-            if let Some(signal) = choose(&mut run.tag, run.began.elapsed()) {
-                pass_on(&run.child, signal);
-            }
-        }
+    /// The runs that have not ended, with their processes.
+    pub(super) fn processes(&mut self) -> impl Iterator<Item = (&mut T, &Child)> {
+        self.started
+            .iter_mut()
+            .filter(|run| run.end.is_none())
+            .map(|run| (&mut run.tag, &run.child))
     }
 
     /// Ends the runs that were not returned with this signal, and deletes their files.

@@ -14,14 +14,14 @@ use serde::{Deserialize, Serialize};
 use super::jobs::Job;
 use super::key_figures::KeyFigures;
 use super::pool::ChildRun;
-use crate::failure::{Evidence, Faults, Signature};
+use crate::failure::{Evidence, Signature};
 
 /// Most lines and bytes of the end of stderr that are kept for a run without results.
 const STDERR_LINES: usize = 3;
 const STDERR_BYTES: usize = 2_000;
 
 /// A run, or its repetition with the same inputs.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct RunRecord {
     /// The name of its job.
     pub(crate) case: String,
@@ -37,6 +37,9 @@ pub(crate) struct RunRecord {
     pub(crate) folder: Option<String>,
     /// The command that repeats the run.
     pub(crate) command: String,
+    /// The same with paths from the checkout, if that differs. Only suites keep it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) portable_command: Option<String>,
     /// Summary of its report, or the reason why there is none.
     pub(crate) summary: String,
     /// None without results, and in the records of earlier releases.
@@ -82,7 +85,6 @@ impl RunRecord {
         run: &ChildRun,
         evidence: &Evidence,
     ) -> RunRecord {
-        let outcome = run.outcome(Faults::Required);
         let stderr = run.stderr_tail(STDERR_LINES).replace('\n', " ");
         let kept_from = stderr.ceil_char_boundary(stderr.len().saturating_sub(STDERR_BYTES));
         let figures = run.folder.as_ref().and_then(|folder| recorded_run::figures(folder).ok()?);
@@ -92,9 +94,10 @@ impl RunRecord {
             repetition: job.is_repetition,
             started,
             seconds: run.took.as_secs_f64(),
-            exit_code: outcome.exit().code(),
+            exit_code: run.verdict().code(),
             folder: run.folder.as_ref().and_then(|folder| relative(root, folder)),
             command: job.spec.shell_command().unwrap_or_default(),
+            portable_command: None,
             summary: stderr[kept_from..].to_owned(),
             figures: figures.as_ref().map(KeyFigures::of),
             availability: None,
@@ -105,7 +108,7 @@ impl RunRecord {
             coverage: Vec::new(),
             accepted: None,
             violation: None,
-            evidence: (outcome.exit() != Exit::Valid).then(|| evidence.clone()),
+            evidence: (run.verdict() != Exit::Valid).then(|| evidence.clone()),
             remaining: evidence.failures.clone(),
             struck_by: Vec::new(),
         };
@@ -136,15 +139,6 @@ impl RunRecord {
 
     pub(crate) fn exit(&self) -> Exit {
         Exit::from_code(self.exit_code)
-    }
-
-    /// Its summary, after its remaining failures if the summary may be about an accepted failure.
-    pub(crate) fn explanation(&self) -> String {
-        let remaining = self.remaining.iter().filter(|_| !self.struck_by.is_empty());
-        remaining
-            .map(|failure| format!("Not accepted: {failure}. "))
-            .chain([self.summary.clone()])
-            .collect()
     }
 
     /// Such as `invalid: register kill, seed 5`.

@@ -3,12 +3,11 @@
 use ::report::recorded_run::ReadRunError;
 use check::args::{CheckArgs, ConvertArgs, VerifyArgs, WatchArgs};
 
-use crate::explain::crash_points::CrashPointsSpec;
+use crate::crash_points::CrashPointsSpec;
 use crate::explain::replay::ReplaySpec;
 use crate::explain::shrink::ShrinkSpec;
 use crate::explain::why::WhySpec;
 use crate::run::RunSpec;
-
 use crate::subcommands::{
     accept, bench, compare, confirm, crash_points, debug, describe, doctor, exec, findings, hunt,
     init, list, manual, merge, partial, prune, replay, report, run, sealed_check, serve, shrink,

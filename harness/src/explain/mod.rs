@@ -7,9 +7,7 @@
 //! | `shrink` | which faults and how much load does its failure need? |
 //! | `why` | from which moment on was its violation certain? |
 //! | `trace` | what did the nodes do around its faults and its violation? |
-//! | `crash_points` | would a crash at any moment have lost data? |
 
-pub(crate) mod crash_points;
 pub(crate) mod replay;
 pub(crate) mod rerun;
 pub(crate) mod shrink;

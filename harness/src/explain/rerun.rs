@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-
 use platform::output;
 use report::recorded_run;
 use report::results::RunInfo;
@@ -37,14 +36,14 @@ pub struct RerunOptions {
 }
 
 /// A recorded run that is to be made again.
-pub(super) struct Rerun {
-    pub(super) info: RunInfo,
+pub(crate) struct Rerun {
+    pub(crate) info: RunInfo,
     /// Its options and steps, on the system of `--adapter` if that is given.
-    pub(super) spec: RunSpec,
+    pub(crate) spec: RunSpec,
     /// The system of `--adapter`.
-    pub(super) subject: Option<Subject>,
+    pub(crate) subject: Option<Subject>,
     /// Number of concurrent runs.
-    pub(super) jobs: usize,
+    pub(crate) jobs: usize,
 }
 
 impl RerunOptions {
@@ -59,7 +58,7 @@ impl RerunOptions {
         Ok(())
     }
 
-    pub(super) fn open(&self, run: &Path) -> anyhow::Result<Rerun> {
+    pub(crate) fn open(&self, run: &Path) -> anyhow::Result<Rerun> {
         // Checked first, because a built-in adapter is written to this folder.
         let info = recorded_run::info(run)?;
         let subject =
@@ -91,7 +90,7 @@ impl RerunOptions {
 }
 
 /// The accepted findings that `shrink` and `why` pass over in the run in this folder.
-pub(super) fn accepted(run: &Path) -> Result<Accepted, crate::usage::BadUsage> {
+pub(crate) fn accepted(run: &Path) -> Result<Accepted, crate::usage::BadUsage> {
     AcceptedFile::default().or_beside(kept_test::description_of(run).as_deref()).read()
 }
 

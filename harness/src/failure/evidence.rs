@@ -1,8 +1,10 @@
 //! Everything that a run says about its system, in a form that outlives the files of the run.
 
 use std::collections::BTreeSet;
+use std::fmt;
 
 use nemesis::FaultClass;
+use report::exit_code::Exit;
 use serde::{Deserialize, Serialize};
 
 use super::{Needs, Signature};
@@ -83,6 +85,20 @@ impl Faults {
 }
 
 impl Evidence {
+    /// The result of the run by itself, if no failure is accepted.
+    pub(crate) fn exit(&self) -> Exit {
+        match self.violations().next() {
+            Some(_) => Exit::Invalid,
+            None if !self.failures.is_empty() => Exit::NotRecovered,
+            None if !self.gaps.is_empty() => Exit::Unknown,
+            None => Exit::Valid,
+        }
+    }
+
+    fn violations(&self) -> impl Iterator<Item = &Signature> {
+        self.failures.iter().filter(|failure| failure.check != super::RECOVERY)
+    }
+
     /// The settings of the run, and the faults that can have a part in each of these failures. A loss
     /// looks like a stale read at first, so it counts from the first stale read of its workload.
     pub(crate) fn had_before(&self, failures: &[Signature]) -> Needs {
@@ -109,6 +125,26 @@ impl Evidence {
             };
             failure.spoils_run() && !self.failures.iter().any(names_it)
         })
+    }
+}
+
+/// The result of the run in a few words, such as `invalid by linearizable`.
+impl fmt::Display for Evidence {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let checks = BTreeSet::from_iter(self.violations().map(|failure| failure.check.as_str()));
+        match self.gaps.first() {
+            _ if !checks.is_empty() => {
+                write!(formatter, "invalid by {}", Vec::from_iter(checks).join(", "))
+            }
+            _ if !self.failures.is_empty() => write!(formatter, "not serving again"),
+            Some(gap) => write!(
+                formatter,
+                "undecided ({}: {})",
+                gap.check,
+                platform::output::one_line(&gap.reason)
+            ),
+            None => write!(formatter, "valid"),
+        }
     }
 }
 

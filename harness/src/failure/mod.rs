@@ -23,6 +23,7 @@ pub(crate) use self::signature::{ANY, Signature, without_numbers};
 pub(crate) const ASSERTIONS: &str = report::assertions::NAME;
 pub(crate) const COMMANDS: &str = "commands";
 pub(crate) const CRASH: &str = "crash";
+pub(crate) const ENDS: &str = "ends";
 pub(crate) const RECOVERY: &str = "recovery";
 pub(crate) const REPLICAS: &str = "replicas";
 pub(crate) const SPIN: &str = "progress";
@@ -38,7 +39,8 @@ pub(crate) const UNWRITTEN_VALUE: &str = "unwritten-value";
 /// Whether the check of this name judges the history of a workload. A custom checker may have any name,
 /// so the checks of the run itself are listed.
 pub(crate) fn judges_history(check: &str) -> bool {
-    const OF_THE_RUN: [&str; 13] = [
+    const OF_THE_RUN: [&str; 14] = [
+        ENDS,
         ASSERTIONS,
         COMMANDS,
         CRASH,
@@ -53,7 +55,12 @@ pub(crate) fn judges_history(check: &str) -> bool {
         "leaders",
         "upgrade",
     ];
-    !OF_THE_RUN.contains(&check) && !check.starts_with("limit ")
+    !OF_THE_RUN.contains(&check) && !is_limit(check)
+}
+
+/// Whether the check of this name holds a figure against a `--limit`.
+pub(crate) fn is_limit(check: &str) -> bool {
+    check.starts_with("limit ")
 }
 
 /// One thing that a system did wrong in a run.

@@ -29,6 +29,9 @@ pub(crate) struct EntryReport {
     pub(crate) scenario: Option<String>,
     #[serde(default)]
     pub(crate) remarks: Vec<String>,
+    /// Its occurrences in a suite of an earlier release, which have no finding.
+    #[serde(default)]
+    pub(crate) earlier_runs: u64,
 }
 
 /// The place and the system on which scenarios are run.
@@ -54,14 +57,18 @@ impl EntryReport {
             runs: 0,
             scenario: None,
             remarks: Vec::from_iter(remark),
+            earlier_runs: 0,
         }
     }
 
     /// Adds a report to those of other shards.
     pub(crate) fn add_to(self, all: &mut Vec<EntryReport>) {
         match all.iter_mut().find(|known| known.label == self.label) {
-            Some(known) if known.runs < self.runs => *known = self,
-            Some(_) => {}
+            Some(known) if known.runs < self.runs => {
+                *known =
+                    EntryReport { earlier_runs: known.earlier_runs + self.earlier_runs, ..self }
+            }
+            Some(known) => known.earlier_runs += self.earlier_runs,
             None => all.push(self),
         }
     }

@@ -1,15 +1,15 @@
-//! The rule for a green suite or search: no failure remains, no run is undecided, and each case or
-//! workload that was tried has had a valid run. Pure.
+//! The meaning of a run for its case or its workloads, and the count of those meanings. Pure.
 
 use std::collections::BTreeMap;
 
 use platform::output;
-use report::exit_code::{Exit, Tally};
+use report::exit_code::Exit;
 use report::words;
 use serde::{Deserialize, Serialize};
 
-use crate::campaign::evidence::HARNESS;
-use crate::failure::{Evidence, GapKind, Signature};
+use crate::campaign::evidence::{HARNESS, USAGE};
+use crate::campaign::maps::join_maps;
+use crate::failure::{Evidence, GapKind, START, Signature};
 
 /// Most times that a missed attempt is made again.
 pub(crate) const RETRIES_MAX: u32 = 3;
@@ -24,8 +24,10 @@ pub(crate) enum Standing {
     Undecided(String),
     /// An accepted failure may hide others.
     Spoiled(String),
-    /// The attempt missed because the harness failed, or the cluster did not start in time.
+    /// The attempt missed because the harness failed.
     NotMade(String),
+    /// The options of the run cannot be used.
+    Refused(String),
     Missed(String),
     /// Also if accepted failures have weakened a check.
     Valid,
@@ -48,53 +50,116 @@ impl Standing {
             Standing::Spoiled(short(&format!("an accepted failure may hide others ({failure})")))
         } else if let Some(gap) = gaps().find(|gap| gap.check == HARNESS) {
             Standing::NotMade(short(&gap.reason))
+        } else if let Some(gap) = gaps().find(|gap| gap.check == USAGE) {
+            Standing::Refused(short(&gap.reason))
         } else {
             gaps().next().map_or(Standing::Valid, |gap| Standing::Missed(short(&gap.reason)))
         }
     }
 
+    pub(crate) fn is_not_made(&self) -> bool {
+        matches!(self, Standing::NotMade(_) | Standing::Refused(_))
+    }
+
     /// The reason, if the run counts for nothing.
     pub(crate) fn miss(&self) -> Option<&str> {
         match self {
-            Standing::NotMade(reason) | Standing::Missed(reason) => Some(reason),
+            Standing::NotMade(reason) | Standing::Refused(reason) | Standing::Missed(reason) => {
+                Some(reason)
+            }
             _ => None,
         }
     }
 }
 
 /// The runs of each case or workload that was tried.
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Ledger(BTreeMap<String, Account>);
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Ledger(pub(crate) BTreeMap<String, Account>);
 
-#[derive(Debug, Default, Serialize, Deserialize)]
-struct Account {
-    runs: u64,
-    valid: u64,
-    failed: u64,
-    undecided: u64,
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Account {
+    pub(crate) runs: u64,
+    pub(crate) valid: u64,
+    pub(crate) failed: u64,
+    pub(crate) undecided: u64,
     not_made: u64,
-    /// The reason of the latest run that was neither valid nor failed.
-    reason: String,
+    refused: u64,
+    /// The runs of a case that an accepted failure spoiled. Its steps may be the very trigger.
+    expected: u64,
+    /// The runs whose cluster did not start.
+    unstarted: u64,
+    /// The reason and the command of an undecided run, or else of the latest run without a verdict.
+    pub(crate) reason: String,
+    pub(crate) command: String,
 }
 
-impl Ledger {
-    pub(crate) fn add(&mut self, subject: &str, standing: &Standing) {
-        let account = self.0.entry(subject.to_owned()).or_default();
-        account.runs += 1;
-        account.undecided += u64::from(matches!(standing, Standing::Undecided(_)));
-        account.not_made += u64::from(matches!(standing, Standing::NotMade(_)));
-        match standing {
-            Standing::Valid => account.valid += 1,
-            Standing::Failed => account.failed += 1,
-            Standing::Undecided(reason)
-            | Standing::Spoiled(reason)
-            | Standing::NotMade(reason)
-            | Standing::Missed(reason) => account.reason.clone_from(reason),
+impl Account {
+    /// Its share in the exit code, apart from its failures.
+    pub(crate) fn exit(&self) -> Exit {
+        match self {
+            Account { undecided: 1.., .. } => Exit::Unknown,
+            _ if self.valid + self.expected > 0 => Exit::Valid,
+            _ if self.refused == self.runs => Exit::BadUsage,
+            _ if self.not_made + self.refused == self.runs => Exit::HarnessFailure,
+            _ => Exit::Unknown,
         }
     }
 
-    pub(crate) fn forget(&mut self, subject: &str) {
-        self.0.remove(subject);
+    /// Whether a further attempt could give it its first verdict.
+    pub(crate) fn is_open(&self) -> bool {
+        self.valid + self.expected + self.failed + self.undecided == 0 && self.refused < self.runs
+    }
+
+    /// Whether a cluster has served its load, and the run has had a verdict.
+    pub(crate) fn is_tested(&self) -> bool {
+        self.valid > 0 || self.failed + self.expected > self.unstarted
+    }
+
+    fn join(&mut self, other: Account) {
+        if self.undecided == 0 && !other.reason.is_empty() {
+            self.reason = other.reason;
+            self.command = other.command;
+        }
+        self.runs += other.runs;
+        self.valid += other.valid;
+        self.failed += other.failed;
+        self.undecided += other.undecided;
+        self.not_made += other.not_made;
+        self.refused += other.refused;
+        self.expected += other.expected;
+        self.unstarted += other.unstarted;
+    }
+}
+
+impl Ledger {
+    /// Counts a run for its case, or else for each of its workloads.
+    pub(crate) fn add(
+        &mut self,
+        case: Option<&str>,
+        run: &Evidence,
+        remaining: &[Signature],
+        command: &str,
+    ) {
+        for subject in subjects(case, run) {
+            let standing = Standing::of(run, remaining, case.is_none().then_some(subject));
+            let reason = match &standing {
+                Standing::Undecided(reason) | Standing::Spoiled(reason) => reason,
+                other => other.miss().unwrap_or_default(),
+            };
+            self.0.entry(subject.to_owned()).or_default().join(Account {
+                runs: 1,
+                valid: (standing == Standing::Valid).into(),
+                failed: (standing == Standing::Failed).into(),
+                undecided: matches!(standing, Standing::Undecided(_)).into(),
+                not_made: matches!(standing, Standing::NotMade(_)).into(),
+                refused: matches!(standing, Standing::Refused(_)).into(),
+                expected: (case.is_some() && matches!(standing, Standing::Spoiled(_))).into(),
+                unstarted: run.failures.iter().any(|failure| failure.check == START).into(),
+                reason: reason.to_owned(),
+                command: command.to_owned(),
+            });
+        }
     }
 
     /// Forgets the runs of earlier programs. An undecided run stays, as a failure does.
@@ -104,76 +169,22 @@ impl Ledger {
 
     /// Adds the runs of another shard.
     pub(crate) fn join(&mut self, other: Ledger) {
-        for (subject, other) in other.0 {
-            let own = self.0.entry(subject).or_default();
-            own.runs += other.runs;
-            own.valid += other.valid;
-            own.failed += other.failed;
-            own.undecided += other.undecided;
-            own.not_made += other.not_made;
-            own.reason = std::mem::take(&mut own.reason).max(other.reason);
-        }
+        join_maps(&mut self.0, other.0, Account::join);
     }
+}
 
-    /// The subjects that further attempts could give their first verdict.
-    pub(crate) fn open(&self) -> Vec<String> {
-        let open = self
-            .0
-            .iter()
-            .filter(|(_, account)| account.valid + account.failed + account.undecided == 0);
-        open.map(|(subject, _)| subject.clone()).collect()
-    }
-
-    /// A sentence for each subject that has had no valid run, unless all its runs have failed.
-    pub(crate) fn gaps(&self) -> Vec<String> {
-        let untested = self
-            .0
-            .iter()
-            .filter(|(_, account)| account.valid == 0 && account.failed < account.runs);
-        let sentence = |(subject, account): (&String, &Account)| {
-            format!(
-                "{subject} had no valid run in {}: {}",
-                words::counted(account.runs, "attempt"),
-                account.reason
-            )
-        };
-        untested.map(sentence).collect()
-    }
-
-    /// One piece for each subject. The caller adds the failures.
-    pub(crate) fn tally(&self) -> Tally {
-        let exit = |account: &Account| match account {
-            Account { undecided: 0, valid: 1.., .. } => Exit::Valid,
-            Account { runs, not_made, .. } if runs == not_made => Exit::HarnessFailure,
-            _ => Exit::Unknown,
-        };
-        self.0.values().map(exit).collect()
-    }
+/// The case of a run, or else its workloads.
+pub(crate) fn subjects<'a>(case: Option<&'a str>, run: &'a Evidence) -> Vec<&'a str> {
+    case.map_or_else(
+        || run.conditions.workloads.iter().map(String::as_str).collect(),
+        |case| vec![case],
+    )
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::failure::Gap;
-
-    #[test]
-    fn a_valid_run_makes_up_for_misses_of_its_own_subject_and_for_nothing_else() {
-        let exit = |further: Standing, subject| {
-            let mut ledger = Ledger::default();
-            (0..100).for_each(|_| ledger.add("set", &Standing::Valid));
-            let mut shard = Ledger::default();
-            shard.add(subject, &further);
-            ledger.join(shard);
-            ledger.tally().exit_code()
-        };
-        let [missed, spoiled, not_made, undecided] =
-            [Standing::Missed, Standing::Spoiled, Standing::NotMade, Standing::Undecided]
-                .map(|standing| standing(String::new()));
-        let all = [missed, spoiled, not_made, undecided];
-        assert_eq!(all.clone().map(|standing| exit(standing, "set")), [0, 0, 0, 2]);
-        assert_eq!(all.map(|standing| exit(standing, "bank")), [2, 2, 255, 2]);
-        assert_eq!(Ledger::default().tally().exit_code(), 2);
-    }
 
     #[test]
     fn each_workload_of_a_run_has_its_own_standing() {

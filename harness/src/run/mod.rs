@@ -66,7 +66,6 @@ use self::phases::recording::{Setting, record};
 use self::prepare::resolved::ResolvedRun;
 use self::prepare::{upgrade, warnings};
 use self::process::progress::ProgressPrinter;
-
 use self::process::stop::Stop;
 use self::records::live_run::LiveRun;
 use self::records::run_folder::{RunFolder, RunFolderError};
@@ -239,6 +238,7 @@ pub(crate) async fn operate(
             return Ok(None);
         }
     };
+    process::overtime::end();
     if let Err(error) = started {
         release(options, &system, &cluster).await;
         cluster.stop();

@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use super::GROUP;
 use super::page::FUNCTIONS;
 use super::state::{self, FINDINGS, SKIPPED, State};
-use super::{GROUP, bug_report};
 use crate::campaign::archive::{ExportedNight, Pruned, Retention};
 use crate::campaign::file_tree::{copy_file, entries};
 use crate::campaign::folder::{INDEX, Night, Nights};
+use crate::night::bug_report;
+use crate::night::history::NIGHTS_MAX;
 use crate::run::records::find_runs::find_runs;
 use crate::scenario::Scenario;
 
@@ -27,22 +29,30 @@ pub(super) fn searches(
     })
 }
 
+/// Compares the search in this folder with the earlier searches of its system.
+pub(super) fn compare(state: &mut State, folder: &Path, nights: &Nights) {
+    let own = Night { path: folder.to_owned() };
+    // The number of a shard's folder says nothing about the merged nights.
+    let is_earlier =
+        |night: &Night| folder.parent() != Some(nights.path()) || night.age() < own.age();
+    let earlier =
+        searches(nights.dated().filter(is_earlier)).filter(|it| it.state.has_system_of(state));
+    let earlier = Vec::from_iter(earlier.take(NIGHTS_MAX));
+    state.judge.compare(own.name(), earlier.iter().map(|it| (it.night.name(), &it.state.judge)));
+}
+
 /// Whether a search writes the file that has this path below its folder.
 pub(crate) fn is_own(night: &Night, file: &Path) -> bool {
     let stem = file.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
-    let has_extension =
-        |known: &[&str]| known.iter().any(|known| file.extension() == Some(known.as_ref()));
-    if file.parent() == Some(Path::new(bug_report::FOLDER)) {
-        return stem.parse::<usize>().is_ok() && has_extension(&["html", "md", "toml"]);
-    }
     // The plan of a simulated finding is named after its check and its seed.
     let is_plan = || {
-        has_extension(&["toml"])
+        file.extension().is_some_and(|extension| extension == "toml")
             && file.components().count() == 1
             && stem.rsplit_once('-').is_some_and(|(_, number)| number.parse::<u64>().is_ok())
             && Scenario::read(&night.path.join(file)).is_err()
     };
     [state::FILE, FINDINGS, FUNCTIONS, SKIPPED].iter().any(|name| file == Path::new(name))
+        || bug_report::is_own(file)
         || is_plan()
 }
 
@@ -79,31 +89,23 @@ pub(crate) fn export(folder: &Nights, site: &Nights) -> anyhow::Result<Vec<Expor
         let search = night.path.clone();
         let mut files = plans(&search)?;
 
-        if search.join(bug_report::FOLDER).exists() {
-            files.extend(entries(&search.join(bug_report::FOLDER), std::fs::FileType::is_file)?);
-        }
+        bug_report::export(&search, &site.night(night.name()).path)?;
         files.retain(|file| is_own(&night, file.strip_prefix(&search).unwrap_or(file)));
         files.extend([INDEX, FINDINGS, FUNCTIONS].map(|file| search.join(file)));
         for file in files.iter().filter(|file| file.exists()) {
             copy_file(file, &search, &site.night(night.name()).path)?;
         }
-        let findings = &state.findings.0;
-        let mut runs: Vec<String> = findings
-            .iter()
-            .flat_map(|finding| [&finding.smallest().folder, &finding.folder])
-            .flatten()
-            .cloned()
-            .collect();
-        runs.dedup();
+        let runs = state.judge.findings.shown_runs();
+        let conclusion = state.conclusion();
         let kept = find_runs(&search);
         let kept = kept.iter().filter_map(|run| run.strip_prefix(&search).ok()?.to_str());
         nights.push(ExportedNight {
             name: night.name().to_owned(),
             age: night.age(),
-            exit: state.tally().exit(),
-            word: state.word(),
+            exit: conclusion.tally().exit(),
+            word: state.word(&conclusion),
             totals: format!("Runs of {}: {}", state.system, state.effort()),
-            failures: state.findings.counting().map(|finding| finding.title().to_owned()).collect(),
+            failures: conclusion.failing().map(|item| item.title.clone()).collect(),
             further_runs: kept.map(str::to_owned).filter(|run| !runs.contains(run)).collect(),
             runs,
         });

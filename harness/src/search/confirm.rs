@@ -9,7 +9,6 @@ use platform::output;
 use report::recorded_run::RecordedRun;
 
 use super::corpus::Corpus;
-use super::findings::Findings;
 use super::places::Places;
 use super::plan::{Common, Plan};
 use super::space::Space;
@@ -21,6 +20,7 @@ use crate::campaign::pool::through_scenario;
 use crate::findings::confirmation::{Confirmation, Source};
 use crate::findings::oracle::{Answer, Oracle};
 use crate::findings::seeds::ask_about_steps;
+use crate::night::findings::Findings;
 use crate::run::prepare::subject::Subject;
 use crate::run::{RunSpec, sealed_world};
 use crate::scenario::{Identity, Step};

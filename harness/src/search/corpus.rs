@@ -7,7 +7,6 @@ use nemesis::sequence::postponement;
 use rand::RngExt;
 use rand::seq::IndexedMutRandom;
 use rand_chacha::ChaCha8Rng;
-
 use report::recorded_run::RecordedRun;
 use sealed::events::Observed;
 use serde::{Deserialize, Serialize};
@@ -24,8 +23,8 @@ use super::space::Space;
 use super::steering::{Seen, Steering};
 use super::strategy::Started;
 use super::switches::{Kind, Pairs};
-use super::trial::Trial;
 use crate::failure::Failure;
+use crate::night::trial::Trial;
 use crate::scenario::BegunStep;
 
 /// The beginning of the behaviours that are assertions.

@@ -18,7 +18,7 @@ use super::plan::{Plan, Technique};
 use super::sites::{Sites, Window};
 use super::strategy::Started;
 use super::switches::{Chooser, Kind, Offer, Switch, Switches};
-use super::trial::Trial;
+use crate::night::trial::Trial;
 use crate::run::spec::{Ending, FinalReads};
 use crate::run::{RunSpec, World, combined};
 
@@ -159,6 +159,8 @@ impl<'a> Draw<'a> {
         let chain = chain::draw(&mut trial, &outline, rng);
         if !space.names("recovery-limit") {
             trial.spec.recovery_limit = self.recovery_limit(&trial.spec);
+            trial.spec.election_limit =
+                self.corpus.measured.election_limit(trial.spec.recovery_limit);
         }
         let shape =
             ClusterShape { nodes: space.nodes(&trial.spec), keep_quorum: trial.spec.keep_quorum };

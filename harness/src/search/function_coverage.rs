@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use report::trace::{Row, Trace};
 use sealed::events::Observed;
 use sealed::functions;
 use serde::{Deserialize, Serialize};
 
-use super::maps::join_maps;
+use crate::campaign::maps::join_maps;
 
 /// A function that this share of so many runs has called is ordinary. Its breakpoint would cost time
 /// and tell nothing.
@@ -129,6 +130,30 @@ impl FunctionCoverage {
             }
         };
         by_name.into_iter().map(line).collect()
+    }
+}
+
+/// Most rare functions that are named.
+const RARE_MAX: usize = 12;
+/// The greatest share of the runs that has called a rare function.
+const RARE_SHARE: f64 = 0.1;
+
+impl FunctionCoverage {
+    /// The calls in a trace that few runs have made, each with the number of those runs.
+    pub(super) fn rare_calls(&self, trace: &Trace) -> Vec<Row> {
+        let counted =
+            trace.calls.iter().map(|call| (self.count(sealed::functions::id(&call.text)), call));
+        let mut rare: Vec<_> = counted
+            .filter(|(count, _)| f64::from(*count) <= RARE_SHARE * f64::from(self.runs))
+            .collect();
+        rare.sort_by_key(|(count, call)| (call.text.contains(['{', '<']), *count));
+        rare.truncate(if self.runs == 0 { 0 } else { RARE_MAX });
+        rare.sort_by_key(|(_, call)| call.time);
+        let row = |(count, call): (u32, &Row)| Row {
+            text: format!("{} ({count} of {} runs)", call.text, self.runs),
+            ..call.clone()
+        };
+        rare.into_iter().map(row).collect()
     }
 }
 

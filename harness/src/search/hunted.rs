@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use report::exit_code::{Exit, Tally};
 use serde::{Deserialize, Serialize};
 
-use super::bug_report;
 use super::state::State;
+use crate::night::bug_report;
 
 /// A search that has ended.
 #[derive(Debug, Serialize, Deserialize)]
@@ -57,7 +57,7 @@ impl Hunted {
     }
 
     pub(super) fn new(folder: &Path, state: &State, tally: Tally, summary: String) -> Hunted {
-        let counting = (1..).zip(&state.findings.0).filter(|(_, finding)| finding.counts());
+        let counting = (1..).zip(&state.judge.findings.0).filter(|(_, finding)| finding.counts());
         let findings = counting.map(|(number, finding)| Found {
             title: finding.title().to_owned(),
             summary: finding.summary.clone(),
@@ -68,7 +68,7 @@ impl Hunted {
         Hunted {
             exit_code: tally.exit_code(),
             folder: folder.to_owned(),
-            runs: state.runs,
+            runs: state.judge.runs,
             findings: findings.collect(),
             summary,
             tally,

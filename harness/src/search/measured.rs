@@ -25,6 +25,7 @@ const FAILOVER_MAX: Duration = Duration::from_secs(30);
 /// A run lasts for at least so many failovers, and a real run for so many starts of its cluster. The
 /// recovery limit is at least as long.
 pub(super) const SLOW_FACTOR: u32 = 3;
+const UNTIMED_ELECTION: Duration = Duration::from_secs(90);
 /// The faults that take a leader away without a warning.
 const SILENT_OUTAGES: [&str; 3] = ["partition", "pause", "power-loss"];
 
@@ -179,24 +180,21 @@ impl Measured {
         self.longest_election = self.longest_election.max(Duration::from_nanos(took));
     }
 
-    /// The recovery limit in view of a run that has missed its own. If that run ends without a leader,
-    /// its election takes at least as long as it has waited.
-    pub(super) fn recovery_limit_after(&self, run: &RecordedRun) -> Duration {
-        let mut measured = self.clone();
-        measured.add_history(run);
-        let roles = &run.facts.roles;
-        let lost = roles.iter().rposition(has_leader).and_then(|last| roles.get(last + 1));
-        if let Some((lost, end)) = lost.zip(run.events.last()) {
-            measured.add_election(&run.faults, lost.time..end.time);
-        }
-        measured.recovery_limit()
+    /// The time for an election, until a failover is timed: an election that outlasts a recovery
+    /// `limit` may only show that the system is slow.
+    pub(super) fn election_limit(&self, limit: Duration) -> Option<Duration> {
+        (!self.has_timed_failover()).then(|| limit.max(UNTIMED_ELECTION))
+    }
+
+    fn has_timed_failover(&self) -> bool {
+        self.failovers.or(&self.failovers_after_kills).time().is_some()
     }
 
     /// The least recovery limit that is fair to this system. Until a failover is timed, any election
     /// stands for it.
     pub(super) fn recovery_limit(&self) -> Duration {
-        let is_timed = self.failovers.or(&self.failovers_after_kills).time().is_some();
-        let election = if is_timed { Duration::ZERO } else { self.longest_election };
+        let election =
+            if self.has_timed_failover() { Duration::ZERO } else { self.longest_election };
         let slowest = self.start().max(self.failover()).max(election);
         Duration::from_secs((slowest * SLOW_FACTOR).as_secs())
     }

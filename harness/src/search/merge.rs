@@ -5,20 +5,14 @@
 
 use std::path::Path;
 
-use report::{files, recorded_run};
-
-use super::archive::{plans, searches};
-
+use super::archive::{compare, plans};
 use super::state::State;
-use super::{bug_report, junit, page, summary, terminal};
+use super::{page, summary};
 use crate::campaign::file_tree::copy_file;
-use crate::campaign::folder::{INDEX, JUNIT, Nights};
+use crate::campaign::folder::Nights;
 use crate::campaign::shards::{Merged, MergedNight, Part};
-
 use crate::findings::accepted::Accepted;
 use crate::findings::expected::EntryReport;
-use crate::run::process::command_line;
-use crate::run::records::recorded_images;
 
 /// Writes the state and the pages of `night`, with the runs of its findings.
 pub(crate) fn merge(
@@ -37,20 +31,19 @@ pub(crate) fn merge(
                 continue;
             }
         };
-        if !state.has_verdicts() {
-            merged.problems.push(format!("{} has judged no run: {}", part.name(), state.word()));
+        if !state.judge.has_verdicts() {
+            merged.problems.push(format!(
+                "{} has judged no run: {}",
+                part.name(),
+                state.conclusion().word()
+            ));
         }
-        state.strike(accepted, &part.folder);
+        state.judge.move_to(night, part, accepted);
         let fixed = state.settings.split(',').filter_map(|setting| setting.trim().split_once('='));
         let fixed = fixed.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         for entry in &accepted.entries {
             EntryReport::new(entry, entry.mismatch(&state.system, &fixed))
-                .add_to(&mut state.acceptance.entries);
-        }
-        for finding in &mut state.findings.0 {
-            finding.move_runs(&|run| part.merged_folder(run), &|command| {
-                part.merged_command(command, night)
-            });
+                .add_to(&mut state.judge.acceptance.entries);
         }
         for plan in plans(&part.folder)? {
             copy_file(&plan, &part.folder, night)?;
@@ -61,9 +54,9 @@ pub(crate) fn merge(
         }
     }
     let mut whole = whole.unwrap_or_else(|| State::new(String::new(), None, 0));
-    whole.findings.0.sort_by(|one, other| one.after.total_cmp(&other.after));
+
     whole.merged = Some(merged.clone());
-    take_over_runs(&mut whole, parts, night)?;
+    whole.judge.take_over_runs(parts, night)?;
     // This machine may lack the programs.
     if let Some(listing) = parts
         .iter()
@@ -72,53 +65,7 @@ pub(crate) fn merge(
         whole.corpus.function_coverage.learn_names(&listing);
     }
 
-    let known = searches(folder.dated())
-        .map(|earlier| earlier.state)
-        .find(|earlier| earlier.has_system_of(&whole));
-    write(&mut whole, night)?;
-    let known = known.map(|earlier| earlier.findings.0).unwrap_or_default();
-    summary::render(&whole, &known, &std::env::current_dir()?).publish(night)?;
-    let text = format!(
-        "runs        {}\n{}{}{}{}",
-        whole.effort(),
-        terminal::unjudged_lines(&whole),
-        whole.controls.lines(),
-        terminal::finding_lines(&whole, night),
-        terminal::untried_lines(&whole, &whole.gaps())
-    );
-    Ok(MergedNight { merged, tally: whole.tally(), headline: None, text })
-}
-
-fn take_over_runs(whole: &mut State, parts: &[Part], night: &Path) -> anyhow::Result<()> {
-    for finding in &mut whole.findings.0 {
-        for (run, part) in
-            finding.runs().into_iter().flat_map(|run| parts.iter().map(move |part| (run, part)))
-        {
-            part.take_over(run, night)?;
-        }
-        let run = finding.smallest().folder.as_ref().map(|run| night.join(run));
-        if let Some(run) = run.filter(|run| {
-            recorded_run::info(run).is_ok_and(|info| recorded_images::has_harness_image(&info))
-        }) {
-            finding.command = command_line::with_arguments(&[
-                "replay".to_owned(),
-                command_line::quoted(run.as_os_str()),
-            ]);
-        }
-    }
-    Ok(())
-}
-
-fn write(whole: &mut State, night: &Path) -> anyhow::Result<()> {
-    bug_report::write_all(night, whole)?;
-    let page = page::render(whole, &whole.gaps(), true);
-    files::write_atomically(&night.join(INDEX), page.as_bytes())?;
-    files::write_atomically(&night.join(JUNIT), junit::render(whole)?.as_bytes())?;
-    if whole.corpus.function_coverage.totals().is_some() {
-        files::write_atomically(
-            &night.join(page::FUNCTIONS),
-            whole.corpus.function_coverage.listing().as_bytes(),
-        )?;
-    }
-    Ok(whole.write(night)?)
+    compare(&mut whole, night, folder);
+    let (tally, text) = summary::publish(&mut whole, night)?;
+    Ok(MergedNight { merged, tally, headline: None, text })
 }

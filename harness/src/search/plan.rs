@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::places::Places;
 use super::space::Space;
-use super::trial::{INTERVAL_MIN, Trial};
+use super::trial::INTERVAL_MIN;
+use crate::night::trial::Trial;
 use crate::run::prepare::subject::Subject;
 use crate::run::{RunSpec, World};
 

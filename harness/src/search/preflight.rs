@@ -6,28 +6,31 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use nemesis::fault::fault_kind;
 use nix::sys::signal::Signal;
 use platform::output;
 use record::program;
+use report::exit_code::Exit;
 
 use super::chain::RESTARTS;
-use super::finding::{Finding, JudgedRun};
 use super::measured::Measured;
 use super::plan::Plan;
-use super::trial::{INTERVAL_MIN, Trial};
+use super::trial::INTERVAL_MIN;
 use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::folder::RUNS;
-use crate::campaign::run_record::relative;
-use crate::run::nodes::cluster::{REPORT_INTERVAL, WAITING};
-use crate::run::prepare::fit::refusal;
-use crate::run::sealed_world::repetition;
-use crate::run::{RunSpec, World};
-
-use crate::campaign::outcome::Outcome;
+use crate::campaign::machine::Machine;
 use crate::campaign::pool::{ChildRun, Pool, Request};
+use crate::campaign::run_record::relative;
 use crate::failure::{CRASH, Evidence, Faults, RECOVERY, SPIN};
 use crate::findings::accepted::Accepted;
+use crate::night::finding::{Finding, JudgedRun};
+use crate::night::trial::Trial;
+use crate::night::untested::Untested;
+use crate::run::nodes::cluster::{REPORT_INTERVAL, WAITING};
+use crate::run::prepare::fit::refusal;
 use crate::run::random_seed;
+use crate::run::sealed_world::repetition;
+use crate::run::{RunSpec, World};
 use crate::usage::BadUsage;
 
 const TIME_LIMIT: Duration = Duration::from_secs(2);
@@ -62,6 +65,37 @@ pub(super) fn check(plan: &Plan) -> Result<(), BadUsage> {
         )));
     }
     refusal(&first).map_or(Ok(()), |reason| Err(BadUsage(reason)))
+}
+
+/// Takes out of the plan what the machine cannot do, and notes the parts that no run can test then.
+/// Returns whether any run can be made.
+pub(super) fn fit_to(machine: &Machine, plan: &mut Plan, untested: &mut Untested) -> bool {
+    let [real, sealed] = [World::Real, World::Sealed]
+        .map(|world| spec(plan, &trial(plan, plan.space.workloads[0], world)));
+    let system = plan.space.description.clone();
+    for (tried, other) in [(&sealed, World::Real), (&real, World::Sealed)] {
+        if let Some(lack) = machine.lack_for_run(tried, &system).filter(|_| plan.world.is_none()) {
+            output::note(&format!(
+                "warning: no run is {}: {}\nhint: {}",
+                tried.world, lack.reason, lack.remedy
+            ));
+            plan.world = Some(other);
+        }
+    }
+    if !untested.check_run(
+        machine,
+        if plan.world == Some(World::Sealed) { &sealed } else { &real },
+        &system,
+    ) {
+        return false;
+    }
+    let kinds = plan.space.faults(World::Real).into_iter().flat_map(fault_kind);
+    let lacking = kinds.filter(|kind| match plan.world {
+        Some(World::Real) => !untested.check_fault(machine, &real, kind),
+        _ => machine.lack_for_fault(&real, kind).is_some(),
+    });
+    plan.space.only_sealed = lacking.map(|kind| kind.name).collect();
+    true
 }
 
 /// Makes a run in each world of the plan, and adapts the plan to what they show. Returns their
@@ -125,7 +159,7 @@ pub(super) fn spec(plan: &Plan, trial: &Trial) -> RunSpec {
 
 /// The result of a short run.
 struct Attempt {
-    outcome: Outcome,
+    is_made: bool,
     evidence: Evidence,
     /// Whether it tested anything.
     works: bool,
@@ -138,15 +172,16 @@ struct Attempt {
 
 impl Attempt {
     fn new(command: String, run: &ChildRun) -> Attempt {
-        let outcome = run.outcome(Faults::Optional);
+        let evidence = run.evidence_of_history(Faults::Optional);
+        let is_made = run.results.is_some() && run.exit != Exit::HarnessFailure;
         let results = run.results.as_ref();
         let mut operations = results.iter().flat_map(|results| &results.operations);
         let has_success = operations.any(|counts| counts.ok > 0);
 
         Attempt {
-            works: matches!(outcome, Outcome::Invalid(_)) || has_success && !outcome.is_not_made(),
-            outcome,
-            evidence: run.evidence(),
+            works: evidence.exit() == Exit::Invalid || has_success && is_made,
+            is_made,
+            evidence,
             summary: results.map_or_else(
                 || format!("\n{}", run.stderr_tail(STDERR_LINES).trim_end()),
                 |results| report::shown::line(&results.summary),
@@ -207,7 +242,7 @@ fn attempt(
             output::note(&line);
             awaited = line;
         }
-        if let Some(((), run)) = pool.take_ended() {
+        if let Some(((), run)) = pool.take_ended(|_| false) {
             break run;
         }
         if deadline.take_if(|deadline| *deadline <= Instant::now()).is_some() {
@@ -217,13 +252,11 @@ fn attempt(
     measured.add_start(&run, world);
     let mut attempt = Attempt::new(command, &run);
     // Services without assertions can still crash.
-    attempt.works |= plan.space.description.has_own_load()
-        && run.results.is_some()
-        && !attempt.outcome.is_not_made();
+    attempt.works |= plan.space.description.has_own_load() && attempt.is_made;
     if let Some(folder) = run.folder.as_ref().and_then(|folder| relative(root, folder))
         && run.results.is_some()
     {
-        let judged = JudgedRun { root, folder: &folder, evidence: &attempt.evidence };
+        let judged = JudgedRun { root, folder: &folder, case: None, evidence: &attempt.evidence };
         let found = Finding::from_run(&judged, accepted);
         attempt.found = found
             .into_iter()
@@ -234,7 +267,7 @@ fn attempt(
     if let Some(timeout) = timeout.filter(|_| deadline.is_none()) {
         attempt.summary = format!("a short run did not end within {} s", timeout.as_secs());
     }
-    if attempt.outcome == Outcome::Valid {
+    if attempt.evidence.exit() == Exit::Valid {
         run.remove();
     }
     Ok(Some(attempt)

@@ -1,30 +1,88 @@
-//! The findings of simulated clusters.
+//! Searches simulated clusters of the store, on one core beside the runs.
 
+use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::finding::{CONFIRMATIONS, Finding};
-use super::occurrences::FEW_RUNS;
+use planted_bugs::Bug;
+use platform::output;
+
+use super::source::Hunt;
 use crate::failure::Signature;
+use crate::night::finding::{CONFIRMATIONS, Finding};
+use crate::night::occurrences::FEW_RUNS;
+use crate::night::portable;
 use crate::run::logs::pattern::pattern;
 use crate::simulation::{self, Found};
 
+/// Simulates until `runs` returns, first the plans of the search in the folder `origin`. Returns false if
+/// the simulation ended with an error, so that a part of the search is missing.
+pub(super) fn beside(
+    hunt: &mut Hunt<'_>,
+    origin: Option<&Path>,
+    runs: impl FnOnce(&mut Hunt<'_>) -> anyhow::Result<()>,
+) -> anyhow::Result<bool> {
+    if !hunt.search.plan.simulates() {
+        return runs(hunt).map(|()| true);
+    }
+    let (folder, results) = (hunt.folder, hunt.simulated.clone());
+    let bug = hunt.state.bug.as_deref().and_then(Bug::from_name);
+    // A continued search must not make the same runs again.
+    let seed = hunt.state.seed.wrapping_add(hunt.state.simulated_ever());
+    let origin = origin.filter(|_| hunt.state.simulated == 0 && hunt.is_for_this_shard(0));
+    let mut times = BTreeMap::from_iter(
+        hunt.state.judge.findings.0.iter().map(|it| (it.lead.clone(), it.times)),
+    );
+    let has_ended = AtomicBool::new(false);
+    let mut simulate = || -> anyhow::Result<()> {
+        let mut retries = origin.map(super::archive::plans).transpose()?.unwrap_or_default();
+        let mut search = simulation::Search::new(seed, bug);
+        while !has_ended.load(Ordering::Relaxed) {
+            let found =
+                retries.pop().map_or_else(|| Ok(search.step()), |plan| Found::of_file(&plan, bug));
+            let warn = |reason| {
+                output::note(&format!("warning: an earlier finding is not tried: {reason}"))
+            };
+            let Ok(found) = found.map_err(warn) else { continue };
+            results.lock().clusters += 1;
+            if let Some(finding) =
+                found.map(|found| Finding::simulated(found, bug, folder, &mut times))
+            {
+                results.lock().findings.add(finding, 0.0);
+            }
+        }
+        Ok(())
+    };
+    let mut simulated = Ok(());
+    std::thread::scope(|scope| {
+        scope.spawn(|| simulated = simulate());
+        let made = runs(hunt);
+        has_ended.store(true, Ordering::Relaxed);
+        made
+    })?;
+    hunt.take_simulated();
+    Ok(simulated.map_err(|error| output::note(&format!("the simulation ended: {error:#}"))).is_ok())
+}
+
 impl Finding {
     /// The violation of a simulated cluster. The plans of the first runs of its kind are written to
-    /// this folder. `earlier` returns the number of earlier runs with a finding.
-    pub(super) fn simulated(
+    /// this folder. `times` counts the runs of each kind.
+    fn simulated(
         mut found: Found,
+        bug: Option<Bug>,
         folder: &Path,
-        earlier: impl FnOnce(&Finding) -> u64,
+        times: &mut BTreeMap<Signature, u64>,
     ) -> Finding {
         // A full disk must not hide the violation.
         let write = |found: &Found| {
-            found.write(folder).unwrap_or_else(|error| {
-                format!("# the plan is lost: {}", platform::output::chain(&error))
-            })
+            found
+                .write(folder)
+                .unwrap_or_else(|error| format!("# the plan is lost: {}", output::chain(&error)))
         };
         let kind = format!("simulated: {}", simulated_kind(&found.violation));
         let mut finding = Finding::of(Signature::of_check(&kind));
-        let earlier = earlier(&finding);
+        let earlier =
+            *times.entry(finding.lead.clone()).and_modify(|times| *times += 1).or_insert(1) - 1;
         if earlier > 0 {
             if earlier < FEW_RUNS as u64 {
                 finding.further_plans.insert(write(&found), found.violation.to_string());
@@ -37,6 +95,11 @@ impl Finding {
         finding.summary = format!("in a simulated cluster: {}", found.violation);
         finding.operations = found.last_events();
         finding.command = write(&found);
+        let bug = bug.map(|bug| format!(" --bug {}", bug.name())).unwrap_or_default();
+        finding.offer_command(portable::with_file(
+            &format!("explore{bug} --plan"),
+            &found.plan_text(),
+        ));
         finding.repeated = CONFIRMATIONS;
         finding.confirmed = (0..CONFIRMATIONS).map(|_| u32::from(found.repeats())).sum();
         finding
@@ -76,7 +139,9 @@ mod tests {
     #[test]
     fn a_simulated_violation_is_a_finding_although_its_plan_cannot_be_written() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let finding = Finding::simulated(Found::example(1), file.path(), |_| 1);
+        let mut times = BTreeMap::new();
+        let [_, finding] = [1, 2]
+            .map(|run| Finding::simulated(Found::example(run), None, file.path(), &mut times));
         assert!(finding.lead.check.starts_with("simulated: "), "{}", finding.lead);
         let command = finding.further_plans.keys().next().unwrap();
         assert!(command.starts_with("# the plan is lost: "), "{command}");
@@ -85,12 +150,11 @@ mod tests {
     #[test]
     fn the_plans_of_three_simulated_runs_are_kept_although_they_share_a_seed() {
         let folder = tempfile::tempdir().unwrap();
-        let mut findings = crate::search::findings::Findings::default();
+        let mut findings = crate::night::findings::Findings::default();
+        let mut times = BTreeMap::new();
         for run in 1..=5 {
             let found = Found::example(run);
-            let finding = Finding::simulated(found, folder.path(), |finding| {
-                findings.page_for(finding).map_or(0, |known| known.times)
-            });
+            let finding = Finding::simulated(found, None, folder.path(), &mut times);
             findings.add(finding, 1.0);
         }
         let [finding] = &findings.0[..] else { panic!("they are of one kind") };

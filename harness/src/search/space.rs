@@ -7,18 +7,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nemesis::fault::{FAULTS, FaultKind, parse_faults};
-
 use systems::{Adapter, OwnFault, Settings};
 
 use super::scope::Scope;
-use super::trial::{INTERVAL_MIN, Trial};
+use super::trial::INTERVAL_MIN;
 use crate::failure::Needs;
-use crate::findings::isolate::Baseline;
-use crate::run::{RunSpec, World, combined};
-
 use crate::findings::accepted::LeftOut;
+use crate::findings::isolate::Baseline;
+use crate::night::trial::Trial;
 use crate::run::prepare::fit::{missing_fault, without_operations};
 use crate::run::prepare::subject::Subject;
+use crate::run::{RunSpec, World, combined};
 use crate::usage::{BadUsage, duration, unknown};
 
 /// Number of nodes of a built-in system whose description names none.
@@ -53,6 +52,8 @@ pub(super) struct Space {
     /// A combination that the description accepts.
     accepted: Options,
     exclusions: Vec<Exclusion>,
+    /// The kinds of fault that this machine cannot inject in real runs.
+    pub(super) only_sealed: Vec<&'static str>,
     /// Whether the command line names programs, workloads or faults. The simulation knows none of those.
     pub(super) is_narrowed: bool,
     /// The value of `--without-operations` for all runs.
@@ -80,6 +81,7 @@ impl Space {
             settings,
             accepted: Options::new(),
             exclusions: Vec::new(),
+            only_sealed: Vec::new(),
             is_narrowed: false,
             without_operations: None,
         };
@@ -212,6 +214,7 @@ impl Space {
     /// The kinds of fault that a run with this world and these settings may have.
     pub(super) fn faults_of_run(&self, spec: &RunSpec) -> Vec<&'static str> {
         let mut kinds = self.faults(spec.world);
+        kinds.retain(|kind| spec.is_sealed() || !self.only_sealed.contains(kind));
         let settings = Baseline::new(&self.description)
             .settings_of(spec)
             .into_iter()

@@ -10,6 +10,7 @@ use super::plan::Technique;
 use super::scope::Scope;
 use crate::campaign::shards::ShardArgs;
 use crate::findings::accepted::AcceptedFile;
+use crate::night::untested::Waivers;
 use crate::run::World;
 use crate::run::prepare::subject::DEFAULT_SYSTEM;
 use crate::usage::{duration, with_defaults};
@@ -62,7 +63,7 @@ pub struct HuntSpec {
     /// and try its findings first; they count only if they occur again
     #[arg(long, conflicts_with_all = ["continued", "seed"])]
     pub from_latest: bool,
-    /// Stop runs this long after the budget, and kill them after four times as long [default: 30s]
+    /// End the faults of runs this long after the budget, and let the runs finish [default: 30s]
     #[arg(long, value_parser = duration, value_name = "TIME")]
     pub grace: Option<Duration>,
     /// Time after the search for shrinking its findings and gathering their causes [default: a
@@ -76,6 +77,9 @@ pub struct HuntSpec {
     #[command(flatten)]
     #[serde(default)]
     pub(crate) accepted: AcceptedFile,
+    #[command(flatten)]
+    #[serde(default)]
+    pub(crate) waivers: Waivers,
     /// The same as --without windows
     #[arg(long, hide = true)]
     pub(crate) unguided: bool,
@@ -102,6 +106,13 @@ impl HuntSpec {
     /// A search of the system that this file describes, with the defaults of the command line.
     pub fn new(adapter: impl Into<PathBuf>) -> HuntSpec {
         HuntSpec { adapter: Some(adapter.into()), ..HuntSpec::default() }
+    }
+
+    /// Adds a name to `--waive`.
+    #[must_use]
+    pub fn waive(mut self, name: &str) -> HuntSpec {
+        self.waivers.waive.push(name.to_owned());
+        self
     }
 
     /// Sets `--accepted`.

@@ -1,40 +1,36 @@
 //! The start of a search: its folder, its state, and the plan that follows from its options.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use nemesis::fault::fault_kind;
 use platform::output;
-
 use systems::seed::stream;
 
 use super::archive::{StoredSearch, searches};
-use super::controls::Controls;
-use super::driver::{Budget, Hunt};
+use super::driver::{self, Setting};
 use super::places::Places;
 use super::plan::{Common, Plan, Technique};
 use super::scope::Scope;
+use super::source::{Budget, Hunt};
 use super::space::Space;
 use super::state::State;
-use super::{GROUP, HuntSpec, Hunted, load, preflight};
-use crate::campaign::shards::privileges::Needs;
+use super::{GROUP, HuntSpec, Hunted, load, preflight, status};
+use crate::campaign::child_runs::ChildRuns;
+use crate::campaign::folder::{FolderLock, Nights};
+use crate::campaign::machine::Machine;
+use crate::campaign::pool::cores;
 use crate::campaign::shards::{ShardRecord, ShardRun};
 use crate::findings::accepted::{Accepted, LeftOut};
 use crate::findings::expected::EntryReport;
-use crate::run::World;
-
-use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::folder::{FolderLock, Nights};
-use crate::campaign::pool::cores;
+use crate::night::controls::Controlled;
+use crate::night::driver::{EXPLAINING_MIN, GRACE};
+use crate::night::history::current_commit;
+use crate::night::untested::Untested;
 use crate::run::prepare::subject::Subject;
 use crate::run::process::command_line;
 use crate::run::random_seed;
+use crate::run::{RunSpec, World};
 use crate::usage::{BadUsage, check_bug};
-
-/// Time after the budget at which runs are stopped.
-const GRACE: Duration = Duration::from_secs(30);
-/// Least time for explaining the findings, unless another is given.
-const EXPLAINING_MIN: Duration = Duration::from_secs(60);
 
 /// The folder and the state with which a command searches.
 struct Open {
@@ -80,7 +76,7 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
             lock = Some(open.lock);
         }
     }
-    state.fails_unreached |= spec.fail_unreached;
+    state.judge.fails_unreached |= spec.fail_unreached;
     let accepted = spec
         .accepted
         .or_beside(subject.adapter.as_deref())
@@ -94,31 +90,56 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
     for remark in subject.description.remarks() {
         output::note(&format!("note: {}", output::one_line(&remark)));
     }
-    if shard.is_some() && subject.description.external.is_none() {
-        needs(&plan).check(&spec.out)?;
+    let machine = Machine::probe((plan.world != Some(World::Real)).then_some(&spec.out))?;
+    state.judge.untested.waived.extend(spec.waivers.waive.iter().cloned());
+    let mut untested = Untested { lacks: BTreeMap::new(), ..state.judge.untested.clone() };
+    if shard.is_some() && plan.world.is_none() {
+        untested.check_run(
+            &machine,
+            &RunSpec::default().world(World::Sealed),
+            &subject.description,
+        );
+    }
+    let can_run = preflight::fit_to(&machine, &mut plan, &mut untested);
+    untested.announce(shard.is_some())?;
+    // A budget of 0 s only explains.
+    if !spec.budget.is_zero() {
+        state.judge.untested = untested;
+        state.judge.history.commit = current_commit();
     }
     let folder = existing.map_or_else(|| home.create().map(|night| night.path), Ok)?;
     let _lock = lock.map_or_else(|| FolderLock::take(&folder), Ok)?;
-    if shard.is_some() && state.runs == 0 {
+    if shard.is_some() && state.judge.runs == 0 {
         state.write(&folder)?;
     }
     let shard = shard.map(|shard| ShardRun::begin(&folder, shard)).transpose()?;
     let runs = ChildRuns::prepare()?;
     // The descriptions of built-in systems state what these runs would show.
-    let found = match subject.adapter {
-        Some(_) => {
-            preflight::run(&runs, &folder, &mut plan, &mut state.corpus.measured, &accepted)?
+    if can_run && subject.adapter.is_some() {
+        let found =
+            preflight::run(&runs, &folder, &mut plan, &mut state.corpus.measured, &accepted)?;
+        // The counts of commands and assertions must not contradict these findings.
+        for run in BTreeSet::from_iter(found.iter().filter_map(|finding| finding.folder.as_ref())) {
+            state.judge.count_checks(&folder.join(run));
         }
-        None => Vec::new(),
-    };
-    // A budget of 0 s only explains.
-    if !spec.budget.is_zero()
-        && spec.cpu_budget.is_none()
-        && let Some(controls) = Controls::make(&runs, &folder, &plan)?
-    {
-        state.controls = controls;
+        status::print(&state.judge.admit(&folder, found));
     }
-
+    if can_run && !spec.budget.is_zero() && spec.cpu_budget.is_none() {
+        let world = plan.world.unwrap_or(World::Real);
+        let specs = plan
+            .space
+            .workloads
+            .iter()
+            .map(|name| preflight::spec(&plan, &preflight::trial(&plan, name, world)));
+        let group = Controlled {
+            system: &subject.description,
+            setting: String::new(),
+            specs: specs.collect(),
+            tests_disks: true,
+        };
+        state.judge.controls.0.clear();
+        state.judge.controls.make(&runs, &folder, &group)?;
+    }
     let budget = Budget {
         search: shard.as_ref().map_or(spec.budget, |shard| shard.left_of(spec.budget)),
         grace: spec.grace.unwrap_or(GRACE),
@@ -131,8 +152,17 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
         None => earlier.night(&origin.name).path,
     });
     let is_shard = shard.is_some();
-    let mut hunted = Hunt::new(folder, state, plan, accepted, shard, origin)
-        .run(&runs, found, &applying, budget)?;
+    let hunt = Hunt::new(&folder, state, plan, &accepted, shard, budget);
+    let setting = Setting {
+        runs: &runs,
+        subject: &subject,
+        machine: &machine,
+        can_run,
+        entries: &applying,
+        origin,
+        earlier: &earlier,
+    };
+    let mut hunted = driver::search(hunt, &setting)?;
     if !is_shard {
         hunted.summary += &format!("continue    {}\n", continuation(spec, &hunted.folder));
     }
@@ -153,7 +183,7 @@ fn leave_out_triggers(
 ) -> Result<Vec<usize>, BadUsage> {
     let constant = space.constant_settings();
     let mut applying = Vec::new();
-    state.acceptance.entries.clear();
+    state.judge.acceptance.entries.clear();
     for (position, entry) in accepted.entries.iter().enumerate() {
         let nodes_min = entry.nodes_min.unwrap_or(1);
         let too_few = (space.nodes_max() < nodes_min)
@@ -193,7 +223,7 @@ fn leave_out_triggers(
                 .extend((!gone.is_empty()).then(|| format!("no run has {}", gone.join(", "))));
             applying.push(position);
         }
-        report.add_to(&mut state.acceptance.entries);
+        report.add_to(&mut state.judge.acceptance.entries);
     }
     Ok(applying)
 }
@@ -231,18 +261,6 @@ fn unfinished_shard(shard: &ShardRecord, home: &Nights) -> Result<Option<Open>, 
     Ok(Some(Open { state: State::read(&night.path)?, folder: night.path, lock }))
 }
 
-/// The parts of the machine that the runs of a plan use.
-fn needs(plan: &Plan) -> Needs {
-    let mut needs = Needs::default();
-    if plan.world != Some(World::Real) {
-        needs.add_sealed_runs();
-    }
-    if plan.world != Some(World::Sealed) {
-        needs.add_real_runs(plan.space.faults(World::Real).into_iter().flat_map(fault_kind));
-    }
-    needs
-}
-
 /// The system and the state of a new search.
 fn begin(spec: &HuntSpec, results: &Nights) -> Result<(Subject, State), BadUsage> {
     spec.scope.programs.iter().for_each(|folder| systems::use_programs(folder));
@@ -252,8 +270,10 @@ fn begin(spec: &HuntSpec, results: &Nights) -> Result<(Subject, State), BadUsage
     state.adapter = subject.adapter.as_deref().map(canonical);
     state.settings = spec.settings.clone().unwrap_or_default();
     if spec.from_latest
-        && let Some(StoredSearch { night, state: latest }) = searches(results.dated())
-            .find(|earlier| earlier.state.has_system_of(&state) && earlier.state.has_verdicts())
+        && let Some(StoredSearch { night, state: latest }) =
+            searches(results.dated()).find(|earlier| {
+                earlier.state.has_system_of(&state) && earlier.state.judge.has_verdicts()
+            })
     {
         let name = night.name().to_owned();
         output::note(&format!("starting from the search {name}"));

@@ -35,8 +35,11 @@ impl Status {
                 Some(totals) => format!("functions: {totals}"),
                 None => format!("{} behaviours", count(state.corpus.behaviours.len() as u64)),
             };
-            let findings = counted(state.findings.counting().count() as u64, "finding");
-            format!("{used} of {budget} | {} | {reached} | {findings}", counted(state.runs, "run"))
+            let findings = counted(state.judge.findings.counting().count() as u64, "finding");
+            format!(
+                "{used} of {budget} | {} | {reached} | {findings}",
+                counted(state.judge.runs, "run")
+            )
         };
         match self.plain {
             // Progress that cannot be shown is no reason to stop.

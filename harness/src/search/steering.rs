@@ -15,8 +15,8 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
-use super::maps::join_maps;
 use super::switches::{Kind, Switch, Switches};
+use crate::campaign::maps::join_maps;
 use crate::failure::Signature;
 
 /// Most failures that are remembered. A system may crash with other words each time.

@@ -13,14 +13,14 @@ use super::chain::Chain;
 use super::chain::faults::Choice;
 use super::corpus::Corpus;
 use super::draw::Draw;
-use super::finding::Finding;
-use super::findings::{Findings, Repetition};
 use super::places::{Occupancy, Usage};
 use super::plan::Plan;
 use super::switches::{Kind, Switches};
-use super::trial::Trial;
 use crate::campaign::jobs::{Job, OVERHEAD};
 use crate::campaign::seeds::{SEEDS, complete_seed};
+use crate::night::finding::Finding;
+use crate::night::findings::{Findings, Repetition};
+use crate::night::trial::Trial;
 use crate::run::World;
 use crate::run::sealed_world::Observation;
 
@@ -48,8 +48,6 @@ pub(super) struct Started {
     /// Whether it tries a real finding in a sealed world.
     pub(super) is_moved: bool,
     pub(super) watches_functions: bool,
-    /// Number of earlier attempts at this run whose cluster did not start.
-    pub(super) failed_starts: u32,
 }
 
 impl Started {
@@ -112,10 +110,6 @@ impl Search {
         if job.spec.is_sealed() { &mut self.occupancy.sealed } else { &mut self.occupancy.real }
     }
 
-    pub(super) fn is_idle(&self) -> bool {
-        self.occupancy.real.running + self.occupancy.sealed.running == 0
-    }
-
     /// The world that has room for a run that ends within `time_left`.
     pub(super) fn free_world(&self, corpus: &Corpus, time_left: Duration) -> Option<World> {
         let shortest = self.plan.space.time_limits().min().unwrap_or(REAL_RUN_MIN);
@@ -154,28 +148,6 @@ impl Search {
             Started { trial: trial.clone(), ..Started::default() },
             finding.seed,
         ))
-    }
-
-    /// A further attempt at a run whose cluster did not start.
-    pub(super) fn start_again(&mut self, corpus: &Corpus, earlier: &Started, seed: u64) -> Job {
-        let started = Started {
-            trial: earlier.trial.clone(),
-            failed_starts: earlier.failed_starts + 1,
-            ..Started::default()
-        };
-        let job = self.job(
-            corpus,
-            &started.trial,
-            seed,
-            &format!("-attempt-{}", started.failed_starts + 1),
-        );
-        self.started.insert(job.name.clone(), started);
-        job
-    }
-
-    /// Lets a job count as a further run of this trial.
-    pub(super) fn adopt(&mut self, job: &Job, started: Started) {
-        self.started.insert(job.name.clone(), started);
     }
 
     /// A short run with only this workload; none if the search does not have the workload.
@@ -292,6 +264,10 @@ impl Search {
             self.plan.world = Some(World::Real);
         }
         self.sealed_attempts == 0
+    }
+
+    pub(super) fn started(&self, name: &str) -> Option<&Started> {
+        self.started.get(name)
     }
 
     /// Notes the end of the job with this name.

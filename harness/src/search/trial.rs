@@ -1,6 +1,4 @@
-//! The choices for one run.
-
-mod stored;
+//! Draws and changes the choices for one run.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,6 +6,7 @@ use std::time::Duration;
 use nemesis::fault::fault_kind;
 
 use super::space::Space;
+use crate::night::trial::Trial;
 use crate::run::prepare::resolved::ending;
 use crate::run::spec::FinalReads;
 use crate::run::{RunSpec, World, combined, read_only};
@@ -19,35 +18,8 @@ const ALWAYS_DRAWN: [&str; 4] = ["keys", "rate", "time-limit", "world"];
 const OF_INTERVALS: [&str; 3] = ["fault-order", "faults-at-once", "interval"];
 /// The shortest interval between faults.
 pub(super) const INTERVAL_MIN: Duration = Duration::from_secs(2);
-const NO_FAULTS: &str = "none";
-
-/// The choices for one run.
-#[derive(Debug, Clone)]
-pub(super) struct Trial {
-    /// The run without its system and its seed.
-    pub(super) spec: RunSpec,
-    /// The options that count as choices also if they have their default values.
-    drawn: BTreeSet<String>,
-}
-
-impl Default for Trial {
-    fn default() -> Trial {
-        Trial::new(RunSpec::default().faults(NO_FAULTS))
-    }
-}
-
-impl PartialEq for Trial {
-    fn eq(&self, other: &Trial) -> bool {
-        self.spec == other.spec
-    }
-}
 
 impl Trial {
-    /// A trial whose choices are the options that differ from their defaults.
-    pub(super) fn new(spec: RunSpec) -> Trial {
-        Trial { spec, drawn: BTreeSet::new() }
-    }
-
     /// A trial with options that were drawn from this space.
     pub(super) fn drawn(spec: RunSpec, space: &Space) -> Trial {
         Trial {
@@ -63,11 +35,6 @@ impl Trial {
     /// Its steps, and the step of its `--ending`.
     pub(super) fn all_steps(&self) -> Vec<Step> {
         self.spec.steps.iter().cloned().chain(ending(&self.spec).ok().flatten()).collect()
-    }
-
-    /// Its kinds of fault, without those of its steps.
-    pub(super) fn faults(&self) -> Vec<&str> {
-        self.spec.faults.split(',').filter(|kind| *kind != NO_FAULTS).collect()
     }
 
     /// Its kinds of fault, with those of its steps.
@@ -88,10 +55,6 @@ impl Trial {
             let value = usual.text(name).unwrap_or_default();
             self.spec.set_from_text(name, &value).expect("an option takes its default");
         }
-    }
-
-    pub(super) fn set_faults(&mut self, kinds: &[String]) {
-        self.spec.faults = if kinds.is_empty() { NO_FAULTS.to_owned() } else { kinds.join(",") };
     }
 
     /// Changes its kinds of fault.
@@ -120,18 +83,6 @@ impl Trial {
         if serves_one {
             self.spec.final_reads = FinalReads::Once;
         }
-    }
-
-    /// The chosen options with their values, without workload, faults and steps.
-    fn chosen_options(&self) -> impl Iterator<Item = (&str, String)> {
-        let mut names: BTreeSet<&str> = self.drawn.iter().map(String::as_str).collect();
-        names.extend(self.spec.changed_options());
-        names.retain(|name| !["workload", "faults", "step"].contains(name));
-        names.into_iter().filter_map(|name| Some((name, self.spec.text(name)?)))
-    }
-
-    pub(super) fn is_in(&self, world: World) -> bool {
-        self.spec.world == world
     }
 
     /// This trial in a sealed world, with those of its faults that exist there.

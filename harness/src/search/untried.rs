@@ -59,7 +59,7 @@ pub(super) fn sentences(state: &State, gaps: &[Gap<'_>]) -> Vec<String> {
         longest => format!("outages longer than {}", words::duration(longest)),
     });
     sentences.push(match coverage.elections {
-        _ if !coverage.has_seen_leader && state.runs > 0 => {
+        _ if !coverage.has_seen_leader && state.judge.runs > 0 => {
             "a change of the leader: no node said that it leads".to_owned()
         }
         0 => "a change of the leader: it never changed".to_owned(),

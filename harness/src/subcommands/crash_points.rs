@@ -3,7 +3,7 @@
 use report::exit_code::Tally;
 
 use crate::campaign::child_runs::ChildRuns;
-use crate::explain::crash_points::{CrashPointsSpec, crash_points};
+use crate::crash_points::{CrashPointsSpec, crash_points};
 use crate::run::process::relative_paths;
 
 /// Must be called while the process has one thread.

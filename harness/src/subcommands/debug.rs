@@ -143,7 +143,7 @@ fn wait_for_halt(pool: &mut Pool<'_, ()>, out: &Path) -> anyhow::Result<Option<H
         if pool.is_stopped() {
             return Ok(None);
         }
-        let ended = pool.take_ended();
+        let ended = pool.take_ended(|_| false);
         if let Ok(text) = fs::read(out.join("latest").join(HALTED)) {
             return Ok(Some(serde_json::from_slice(&text)?));
         }

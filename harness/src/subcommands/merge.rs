@@ -141,13 +141,8 @@ fn merge_round(
         let _ = remove_folder(&night.path);
     })?;
     files::write_json(&night.path.join(MERGED), &merged)?;
-    let problems: String = merged
-        .problems
-        .iter()
-        .map(|problem| format!("incomplete  {}\n", output::one_line(problem)))
-        .collect();
     relative_paths::print(&format!(
-        "{}: {}{}\n{text}{problems}index       {}\n",
+        "{}: {}{}\n{text}index       {}\n",
         output::one_line(group),
         report::words::counted(parts.len() as u64, "shard"),
         headline.map(|headline| format!(", {headline}")).unwrap_or_default(),

@@ -2,15 +2,12 @@
 
 use std::path::PathBuf;
 
-use check::budget::CheckBudget;
-use check::promise;
 use platform::output;
 use report::exit_code::Tally;
-use report::figures::Recording;
-use report::recorded_run::{self, RecordedRun};
-use report::{analysis, files, terminal};
+use report::recorded_run::RecordedRun;
+use report::terminal;
 
-use crate::run::{failures, judging};
+use crate::run::judging;
 
 /// Options of `report`.
 #[derive(Debug, clap::Args)]
@@ -21,16 +18,7 @@ pub(crate) struct ReportArgs {
 
 pub(crate) fn run(ReportArgs { run: folder }: &ReportArgs) -> anyhow::Result<Tally> {
     let run = RecordedRun::read(folder)?;
-    let parts = promise::parts_of_run(folder, &run.info)?;
-    let budget = CheckBudget::start(std::time::Duration::from_secs(60), 2 << 30);
-    let effects = report::effects::RunEffects::of_run(&run.info);
-    let mut checks =
-        judging::checks(&parts, &effects, &run.events, &run.faults, &run.facts, &budget);
-    checks.extend(recorded_run::node_checks(folder)?);
-    let recording = Recording::new(&run.info, &run.facts, &run.events, &run.faults);
-    let judged = analysis::judge(Some(folder), recording, checks);
-    files::write_judged(folder, &judged)?;
-    failures::write(folder, &judged.results)?;
+    let judged = judging::judge_recorded(folder, &run)?;
     if let Some(line) = run.truncated {
         output::note(&format!("history.jsonl: line {line} is truncated and was left out"));
     }

@@ -16,8 +16,8 @@ use report::words;
 use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::file_tree::empty_folder;
 use crate::campaign::folder::FolderLock;
-use crate::campaign::outcome::{Faults, Outcome};
 use crate::campaign::pool::{Pool, Request, cores};
+use crate::failure::Faults;
 use crate::run::prepare::subject::Subject;
 use crate::run::sealed_world::repetition;
 use crate::run::{RunSpec, World};
@@ -144,19 +144,19 @@ pub(crate) fn run(args: &SealedCheckArgs) -> anyhow::Result<Tally> {
             if has_failed && !run.interrupted {
                 return Err(run.not_made().into());
             }
-            outcomes.push(run.outcome(Faults::Optional));
+            outcomes.push(run.evidence_of_history(Faults::Optional));
         }
         if pool.is_stopped() {
             break;
         }
         let [first, second] = folders.map(|folder| folder.join("latest"));
         let found = repetition::compare(&first, &second)?;
-        let undecided = outcomes.iter().find(|outcome| matches!(outcome, Outcome::Undecided(_)));
+        let undecided = outcomes.iter().find(|outcome| outcome.exit() == Exit::Unknown);
         if let Some(outcome) = undecided.filter(|_| found.is_exact) {
             pairs.undecided += 1;
             output::result(&format!("seed {seed}: no difference, but a run is {outcome}\n"));
         } else if let Some(outcome) =
-            outcomes.iter().find(|outcome| found.is_exact && **outcome != Outcome::Valid)
+            outcomes.iter().find(|outcome| found.is_exact && outcome.exit() != Exit::Valid)
         {
             pairs.failed += 1;
             output::result(&format!(

@@ -14,6 +14,8 @@ use crate::campaign::folder::{FolderLock, Night, Nights, RUNS};
 use crate::campaign::run_record::RunRecord;
 use crate::comparison::RunGroup;
 use crate::comparison::nights::NightFigures;
+use crate::night::bug_report;
+use crate::night::item::Kind;
 
 /// Removes the oldest nights, and the valid runs of all but the newest ones. Folders that the user
 /// has named stay as they are.
@@ -27,6 +29,7 @@ pub(crate) fn prune(nights: &Nights, retention: &Retention) -> anyhow::Result<Pr
             if age >= retention.keep.get()
                 && pruned.remove(&night, |file| {
                     [RECORD, sample_report::FILE].map(Path::new).contains(&file)
+                        || bug_report::is_own(file)
                 })?
             {
                 continue;
@@ -65,6 +68,7 @@ pub(crate) fn export(folder: &Nights, site: &Nights) -> anyhow::Result<Vec<Expor
     for NightRecord { name, record } in &mut records {
         take_valid_folders(record);
         create_folder(&site.night(name).path)?;
+        bug_report::export(&folder.night(name).path, &site.night(name).path)?;
         let sample = folder.night(name).path.join(sample_report::FILE);
         record.sample_report.take_if(|_| has_sample || !sample.is_file());
         if record.sample_report.is_some() {
@@ -80,20 +84,19 @@ pub(crate) fn export(folder: &Nights, site: &Nights) -> anyhow::Result<Vec<Expor
 }
 
 fn exported(night: &Night, record: &Record) -> ExportedNight {
-    let failures = record.failures();
-    let alike = failures.iter().flat_map(|failure| failure.alike.iter().copied());
-    let further = alike.chain(record.runs.iter().filter(|run| run.repetition));
-    let regressions =
-        record.changes.regressions.iter().map(|it| format!("regression: {}", it.title()));
+    let conclusion = record.conclusion();
+    let runs = record.judge.findings.shown_runs();
+    let further = record.runs.iter().filter_map(|run| run.folder.clone());
+    let current = conclusion.items.iter().filter(|item| item.kind != Kind::Past);
     ExportedNight {
         name: night.name().to_owned(),
         age: night.age(),
-        exit: record.tally().exit(),
-        word: record.word(),
+        exit: conclusion.tally().exit(),
+        word: conclusion.word(),
         totals: record.totals(),
-        failures: regressions.chain(failures.iter().map(|failure| failure.run.title())).collect(),
-        runs: failures.iter().filter_map(|failure| failure.run.folder.clone()).collect(),
-        further_runs: further.filter_map(|run| run.folder.clone()).collect(),
+        failures: current.map(|item| item.title.clone()).collect(),
+        further_runs: further.filter(|run| !runs.contains(run)).collect(),
+        runs,
     }
 }
 

@@ -8,7 +8,7 @@ use toml::Value;
 
 use super::record::CaseRecord;
 use crate::run::RunSpec;
-use crate::scenario::{LIMIT, table_arguments};
+use crate::scenario::{LIMIT, Scenario, table_arguments};
 use crate::usage::BadUsage;
 
 /// A suite file that is part of the program.
@@ -153,10 +153,14 @@ fn parse(name: &str, path: &str, text: &str) -> Result<Suite, DefinitionError> {
                     let limits = BTreeMap::from_iter(own.remove_entry(LIMIT));
                     let mut options = file.options.clone();
                     options.extend(own.clone());
-                    if let Some(Value::String(adapter)) = options.get_mut("adapter")
-                        && let Some(found) = beside(Path::new(path), adapter)
-                    {
-                        *adapter = found.display().to_string();
+                    for name in ["adapter", "scenario"] {
+                        // Released suites find a scenario in the working directory or among the built-in scenarios.
+                        if let Some(Value::String(file)) = options.get_mut(name)
+                            && (name == "adapter" || Scenario::read(file.as_ref()).is_err())
+                            && let Some(found) = beside(Path::new(path), file)
+                        {
+                            *file = found.display().to_string();
+                        }
                     }
                     let mut arguments = table_arguments(&options).map_err(malformed)?;
                     arguments.extend(table_arguments(&limits).map_err(malformed)?);

@@ -7,16 +7,21 @@ use report::files;
 use super::record::{FORMAT, NightRecord, Record};
 use super::regressions::{Changes, RegressionArgs};
 use super::trends::{self, Named};
-use super::{index, junit, sample_report};
+use super::{index, junit, released, sample_report};
 use crate::campaign::folder::{INDEX, JUNIT, Night, Nights};
 use crate::campaign::run_record::RunRecord;
+use crate::night::bug_report;
+use crate::night::item::Conclusion;
 
 pub(super) const RECORD: &str = "record.json";
 
 impl Record {
     pub(super) fn read(night: &Night) -> anyhow::Result<Record> {
-        let record: Record = serde_json::from_slice(&std::fs::read(night.path.join(RECORD))?)?;
+        let mut record: Record = serde_json::from_slice(&std::fs::read(night.path.join(RECORD))?)?;
         anyhow::ensure!(record.format == FORMAT, "its format {} is not known", record.format);
+        if record.judge.runs == 0 && record.judge.findings.0.is_empty() {
+            released::upgrade(&mut record, &night.path);
+        }
         Ok(record)
     }
 
@@ -41,16 +46,33 @@ impl Record {
         self.runs.push(run);
     }
 
-    /// After the last run: compares the night with earlier nights, keeps a report, and saves.
-    pub(super) fn conclude(
+    /// Writes the record, and the pages of the findings that have changed.
+    pub(super) fn save_with_findings(&mut self, night: &Night) -> anyhow::Result<()> {
+        bug_report::write_all(&night.path, &mut self.judge.findings, &|_| Vec::new())?;
+        self.entries.clone_from(&self.judge.acceptance.entries);
+        Ok(self.save(night)?)
+    }
+
+    /// After the last run: compares the night with its `history`, and writes all its files. `earlier`
+    /// are the nights beside it, which are not its history if it is a shard.
+    pub(super) fn publish(
         &mut self,
+        nights: &Nights,
         night: &Night,
         earlier: &[NightRecord],
+        history: &[NightRecord],
         options: RegressionArgs,
-    ) -> anyhow::Result<()> {
-        self.changes = Changes::of(night.name(), self, earlier, options);
+    ) -> anyhow::Result<Conclusion> {
+        self.changes = Changes::of(night.name(), self, history, options);
+        self.judge
+            .compare(night.name(), history.iter().map(|it| (it.name.as_str(), &it.record.judge)));
         self.sample_report = sample_report::keep(self, night)?;
-        Ok(self.save(night)?)
+        self.save_with_findings(night)?;
+        self.write_trends(nights, night, earlier)?;
+        self.write_pages(nights, night, earlier)?;
+        let conclusion = self.conclusion();
+        self.summary(&conclusion, &night.path).publish(&night.path)?;
+        Ok(conclusion)
     }
 
     /// Writes the trends up to this night, which is the newest.

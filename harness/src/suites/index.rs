@@ -3,22 +3,20 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
-use report::html::{verdict_class, verdict_mark};
-
-use report::exit_code::{Exit, Tally};
+use report::exit_code::Exit;
+use report::html::verdict_class;
 use report::words;
 
-use super::record::{Failure, NightRecord, Record};
+use super::record::{NightRecord, Record, items_of};
 use super::{coverage, sample_report, trends};
 use crate::campaign::key_figures::KeyFigures;
 use crate::campaign::page::{page, report_link, sign};
 use crate::campaign::run_record::RunRecord;
+use crate::night::item::{Conclusion, Item};
 
 /// Number of suite runs in the trend.
 const TREND_MAX: usize = 14;
-/// Most failures, further runs of a failure, and rows of a table. `junit.xml` has all runs.
-const FAILURES_MAX: usize = 200;
-const ALIKE_MAX: usize = 10;
+/// Most rows of a table. `junit.xml` has all runs.
 const ROWS_MAX: usize = 1_000;
 
 /// The page with all runs of a suite, newest first, with the names of their folders.
@@ -42,23 +40,20 @@ pub(super) fn render_suite_runs<'a>(
 /// Renders the page. `earlier` are other runs of the suite, newest first, with the names of their
 /// folders.
 pub(super) fn render(record: &Record, earlier: &[NightRecord]) -> String {
+    let conclusion = record.conclusion();
+    let headline = record.headline(&conclusion);
+    let started = record.started.replace('T', " ").replace('Z', " UTC");
     let title = format!(
         "{}: {} of {}",
-        words::sentence(&record.headline()),
+        words::sentence(&headline),
         record.suite,
         &record.started[..10.min(record.started.len())]
     );
     page(
         &title,
         html! {
-            (hero(record))
-            (regressions(record))
-            @if let Some(merged) = &record.merged { (merged.section()) }
-            (failures(record))
-            (list("Back at the baseline", &record.changes.ended))
-            (list("Failover", &record.failover_lines()))
-            (matrix(record))
-            (list("Changes that may have another cause", &record.changes.uncertain))
+            (conclusion.page_top(&headline, &format!("suite {}, {started}", record.suite), totals(record)))
+            (matrix(record, &conclusion))
             (coverage::section(record))
             (not_run(record))
             (trend(record, earlier))
@@ -68,65 +63,25 @@ pub(super) fn render(record: &Record, earlier: &[NightRecord]) -> String {
     )
 }
 
-fn hero(record: &Record) -> Markup {
-    let verdict = record.tally().exit().verdict();
+fn totals(record: &Record) -> Markup {
     let operations: u64 = record.runs.iter().map(|run| run.operations).sum();
     let faults: u64 = record.runs.iter().map(|run| run.faults_installed).sum();
     let time: f64 = record.runs.iter().map(|run| run.seconds).sum();
     html! {
-        header class={ "hero " (verdict_class(verdict)) } {
-            p.run { "Breakwater suite " (record.suite) }
-            div.verdict {
-                (verdict_mark(verdict))
-                h1 {
-                    (words::sentence(&record.headline()))
-                    span.what { (record.started.replace('T', " ").replace('Z', " UTC")) }
-                }
-            }
-            p.summary {
-                (record.totals()) ". "
-                (words::counted(operations, "operation")) " under "
-                (words::counted(faults, "fault")) " whose effect was confirmed, in "
-                (words::duration((time * 1e9) as u64)) "."
-            }
-            @if !record.figures.is_empty() {
-                p {
-                    a href={ "../" (trends::FILE) } { "Trends and histograms" }
-                    @if let Some(run) = &record.sample_report {
-                        " · " a href=(sample_report::FILE) title=(run) { "Report of a valid run" }
-                    }
-                }
-            }
-            p.note { (record.about) }
-            @if record.finished.is_none() {
-                p.badges { span.badge.bad { "not finished" } }
-            }
+        p {
+            (record.totals()) ". " (words::counted(operations, "operation")) " under "
+            (words::counted(faults, "fault")) " whose effect was confirmed, in "
+            (words::duration((time * 1e9) as u64)) "."
         }
-    }
-}
-
-fn regressions(record: &Record) -> Markup {
-    html! {
-        @if !record.changes.regressions.is_empty() {
-            section #regressions {
-                h2 { "Worse than in earlier nights" }
-                @for change in record.changes.regressions.iter().take(FAILURES_MAX) {
-                    article.failure.invalid {
-                        h3 { (change.amount()) }
-                        p { code { (change.case) } }
-                        p.note { (change.details()) " " a href=(trends::link(&change.case)) { "Trend" } }
-                    }
+        @if !record.figures.is_empty() {
+            p {
+                a href={ "../" (trends::FILE) } { "Trends and histograms" }
+                @if let Some(run) = &record.sample_report {
+                    " · " a href=(sample_report::FILE) title=(run) { "Report of a valid run" }
                 }
             }
         }
-    }
-}
-
-fn list(heading: &str, lines: &[String]) -> Markup {
-    html! {
-        @if !lines.is_empty() {
-            section { h2 { (heading) } ul.plain { @for line in lines.iter().take(ROWS_MAX) { li { (line) } } } }
-        }
+        p.note { (record.about) }
     }
 }
 
@@ -153,49 +108,6 @@ fn earlier_release_note<'a>(mut runs: impl Iterator<Item = &'a RunRecord>) -> Ma
     }
 }
 
-fn failures(record: &Record) -> Markup {
-    let failed = record.failures();
-    let accepted = record.accepted_lines();
-    html! {
-        @if !accepted.is_empty() {
-            section #accepted { h2 { "Accepted findings" } ul { @for line in &accepted { li { (line) } } } }
-        }
-        @if !failed.is_empty() {
-            section #failures {
-                h2 { "Runs that were not valid" }
-                @for Failure { run, repetitions: (again, times), alike } in failed.iter().take(FAILURES_MAX) {
-                    article class={ "failure " (verdict_class(run.exit().verdict())) } {
-                        h3 { span.word { (run.exit().word()) } ": " (run.case) ", seed " (run.seed) }
-                        p { (run.explanation()) }
-                        @if run.exit() == Exit::Invalid && *times > 0 {
-                            p { "With the same inputs again: invalid " (again) " of " (times) " times." }
-                        }
-                        p.command { code { (run.command) } }
-                        @if let Some(folder) = &run.folder {
-                            p { a href=(report_link(folder)) { "Report" } }
-                        }
-                        @if !alike.is_empty() { (further_runs(alike)) }
-                    }
-                }
-                (left_out(failed.len(), FAILURES_MAX, "failure"))
-            }
-        }
-    }
-}
-
-fn further_runs(runs: &[&RunRecord]) -> Markup {
-    html! {
-        p { (words::counted(runs.len() as u64, "further run")) " with this kind of violation:" }
-        ul.plain { @for run in runs.iter().take(ALIKE_MAX) {
-            li { @match &run.folder {
-                Some(folder) => a href=(report_link(folder)) { (run.title()) },
-                None => (run.title()),
-            } }
-        } }
-        (left_out(runs.len(), ALIKE_MAX, "run"))
-    }
-}
-
 fn left_out(count: usize, shown: usize, noun: &str) -> Markup {
     html! {
         @if count > shown {
@@ -205,7 +117,7 @@ fn left_out(count: usize, shown: usize, noun: &str) -> Markup {
 }
 
 /// The matrix: rows are workloads with their variants, columns are faults.
-fn matrix(record: &Record) -> Markup {
+fn matrix(record: &Record, conclusion: &Conclusion) -> Markup {
     let mut columns: Vec<&str> = Vec::new();
     let mut rows: Vec<(&str, &str)> = Vec::new();
     let mut cells: BTreeMap<(&str, &str), BTreeMap<&str, &str>> = BTreeMap::new();
@@ -236,7 +148,7 @@ fn matrix(record: &Record) -> Markup {
                                 }
                                 @for faults in &columns {
                                     @match cells[&(workload, variant)].get(faults) {
-                                        Some(case) => (cell(by_case.get(case).map_or(&[], Vec::as_slice))),
+                                        Some(case) => (cell(by_case.get(case).map_or(&[], Vec::as_slice), conclusion)),
                                         None => td.none {},
                                     }
                                 }
@@ -255,19 +167,26 @@ fn matrix(record: &Record) -> Markup {
     }
 }
 
-fn cell(runs: &[&RunRecord]) -> Markup {
+fn cell(runs: &[&RunRecord], conclusion: &Conclusion) -> Markup {
     if runs.is_empty() {
         return html! { td.none { "not run" } };
     }
-    let worst = super::verdict::without_misses(runs.to_vec())
-        .iter()
-        .map(|run| run.exit())
-        .collect::<Tally>()
-        .exit();
-    let verdict = worst.verdict();
-    let word = worst.word();
-    let shown =
-        runs.iter().rev().find(|run| run.exit() == worst).and_then(|run| run.folder.as_deref());
+    let of_case = conclusion.failing().filter(|item| item.subjects.contains(&runs[0].case));
+    let items = of_case.chain(runs.iter().flat_map(|run| items_of(run, conclusion)));
+    let mut own = Conclusion { items: items.cloned().collect(), notes: Vec::new() };
+    // Its runs have missed, and it has attempts left.
+    if own.items.is_empty()
+        && runs.iter().all(|run| run.exit() != Exit::Valid && run.accepted.is_none())
+    {
+        own.items.push(Item::gap(String::new()));
+    }
+    let verdict = own.tally().exit().verdict();
+    let is_accepted = own.items.is_empty() && runs.iter().any(|run| run.accepted.is_some());
+    let word = if is_accepted { "accepted" } else { own.word() };
+    let telling = runs.iter().max_by_key(|run| {
+        (items_of(run, &own).len(), run.accepted.is_some(), run.exit() == Exit::Valid)
+    });
+    let shown = telling.and_then(|run| run.folder.as_deref());
     let seeds = runs.iter().filter(|run| !run.repetition).count();
     html! {
         td class=(verdict_class(verdict)) {
@@ -297,12 +216,6 @@ fn not_run(record: &Record) -> Markup {
                 h2 { "Not run, out of time " span.muted { (missing.len()) " of " (record.cases.len()) } }
                 ul.plain { @for case in missing.iter().take(ROWS_MAX) { li { (case.id) } } }
                 (left_out(missing.len(), ROWS_MAX, "case"))
-            }
-        }
-        @if !record.skipped.is_empty() {
-            section #skipped {
-                h2 { "Skipped" }
-                ul.plain { @for skipped in &record.skipped { li { (skipped) } } }
             }
         }
     }
@@ -420,7 +333,7 @@ mod tests {
         let page = render(&now, &[NightRecord { name: "2026-11-21".to_owned(), record: before }]);
         for part in [
             "lost &lt;b&gt;7&lt;/b&gt;",
-            "invalid 1 of 1 times",
+            "seen in 2 runs",
             "./runs/5/report.html",
             "Not run, out of time",
             "../2026-11-21/index.html",

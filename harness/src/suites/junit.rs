@@ -2,28 +2,20 @@
 
 use std::time::Duration;
 
-use quick_junit::{NonSuccessKind, Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
-use workloads::checker::Verdict;
+use quick_junit::{Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
+use report::exit_code::Exit;
 
-use super::record::Record;
+use super::record::{Record, items_of};
 use crate::campaign::run_record::RunRecord;
+use crate::night::item::{Item, Kind};
+use crate::night::views::test_status;
 
 /// Renders `junit.xml`. Cases that were not run are skipped tests.
 pub(super) fn render(record: &Record) -> Result<String, SerializeError> {
     let mut report = Report::new(record.suite.as_str());
-    if record.changes.fails() {
-        let mut suite = TestSuite::new("regressions");
-        for change in &record.changes.regressions {
-            let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
-            status.set_type("regression").set_message(change.title());
-            status.set_description(change.details());
-            suite.add_test_case(TestCase::new(
-                format!("{}: {}", change.case, change.figure),
-                status,
-            ));
-        }
-        report.add_test_suite(suite);
-    }
+    let conclusion = record.conclusion();
+    // The items that have no failed run among the test cases.
+    let mut rest = Vec::from_iter(conclusion.failing().filter(|item| item.kind != Kind::Shard));
     let mut workloads: Vec<&str> = Vec::new();
     for case in &record.cases {
         if !workloads.contains(&case.workload.as_str()) {
@@ -31,7 +23,7 @@ pub(super) fn render(record: &Record) -> Result<String, SerializeError> {
         }
     }
     let by_case = record.by_case();
-    let counts = record.counts_against();
+
     for workload in workloads {
         let mut suite = TestSuite::new(workload);
         for case in record.cases.iter().filter(|case| case.workload == workload) {
@@ -42,7 +34,9 @@ pub(super) fn render(record: &Record) -> Result<String, SerializeError> {
                 suite.add_test_case(TestCase::new(case.id.as_str(), status));
             }
             for run in runs {
-                suite.add_test_case(test_case(run, counts(run)));
+                let items = items_of(run, &conclusion);
+                rest.retain(|item| !items.iter().any(|own| std::ptr::eq(*own, *item)));
+                suite.add_test_case(test_case(run, &items));
             }
         }
         report.add_test_suite(suite);
@@ -56,30 +50,32 @@ pub(super) fn render(record: &Record) -> Result<String, SerializeError> {
         }
         report.add_test_suite(suite);
     }
-    if record.finished.is_none() {
-        let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
-        status.set_type("unknown").set_message(record.cases_run());
-        let mut suite = TestSuite::new("suite");
-        suite.add_test_case(TestCase::new("the suite has finished", status));
-        report.add_test_suite(suite);
+    let mut suites = ["suite", "regressions"].map(TestSuite::new);
+    for item in rest {
+        let [suite, regressions] = &mut suites;
+        match item.kind {
+            Kind::Regression(_) => regressions.add_test_case(item.test_case()),
+            Kind::Unfinished => {
+                suite.add_test_case(TestCase::new("the suite has finished", test_status(&[item])))
+            }
+            _ => suite.add_test_case(item.test_case()),
+        };
     }
-    report.add_test_suites(record.merged.iter().map(|merged| merged.test_suite()));
+    report.add_test_suites(suites.into_iter().filter(|suite| !suite.test_cases.is_empty()));
+    report.add_test_suites(record.merged.iter().map(|_| conclusion.shard_tests()));
     ::report::junit::serialize(report)
 }
 
-fn test_case(run: &RunRecord, is_red: bool) -> TestCase {
-    let verdict = run.exit().verdict();
-    let mut status = match verdict {
-        Verdict::Valid => TestCaseStatus::success(),
-        _ if !is_red => TestCaseStatus::skipped(),
-        Verdict::Invalid => TestCaseStatus::non_success(NonSuccessKind::Failure),
-        Verdict::Unknown => TestCaseStatus::non_success(NonSuccessKind::Error),
-    };
-    if let Some(label) = run.accepted.as_ref().filter(|_| !is_red) {
-        status.set_message(format!("accepted: {label}"));
-    } else if verdict != Verdict::Valid {
-        status.set_type(run.exit().word()).set_message(run.explanation());
-        status.set_description(format!("repeat: {}", run.command));
+fn test_case(run: &RunRecord, items: &[&Item]) -> TestCase {
+    let mut status = test_status(items);
+    if !items.is_empty() {
+        let summary = (items[0].title != run.summary).then(|| format!("{}\n", run.summary));
+        status.set_description(format!("{}repeat: {}", summary.unwrap_or_default(), run.command));
+    } else if run.exit() != Exit::Valid {
+        status = TestCaseStatus::skipped();
+        status.set_message(
+            run.accepted.as_ref().map_or(run.summary.clone(), |label| format!("accepted: {label}")),
+        );
     }
     let again = if run.repetition { " (again)" } else { "" };
     let mut case = TestCase::new(format!("{} seed {}{again}", run.case, run.seed), status);

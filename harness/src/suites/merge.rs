@@ -8,11 +8,11 @@ use super::coverage::sum;
 use super::files::records;
 use super::record::{FORMAT, Record};
 use super::regressions::RegressionArgs;
-use super::summary;
-use super::terminal::failure_lines;
+use super::source::strike;
 use crate::campaign::folder::{Night, Nights, now};
 use crate::campaign::shards::{Merged, MergedNight, Part};
 use crate::findings::accepted::Accepted;
+use crate::findings::expected::EntryReport;
 
 /// Writes the record and the pages of `night`. It gets the files of all runs that were not valid, and of
 /// one valid run of each case.
@@ -34,10 +34,11 @@ pub(crate) fn merge(
                 continue;
             }
         };
-        if record.runs.is_empty() {
+        if record.runs.is_empty() && !record.cases.is_empty() {
             merged.problems.push(format!("{} has made no run", part.name()));
         }
-        record.runs.iter_mut().for_each(|run| super::acceptance::strike(run, accepted));
+        record.runs.iter_mut().for_each(|run| strike(run, accepted));
+        record.judge.move_to(&night.path, part, accepted);
         move_runs(&mut record, part, night)?;
         whole = Some(match whole {
             None => record,
@@ -57,12 +58,13 @@ pub(crate) fn merge(
     whole.merged = Some(merged.clone());
 
     let earlier = records(folder.all());
-    whole.conclude(night, &earlier, options)?;
-    whole.write_trends(folder, night, &earlier)?;
-    whole.write_pages(folder, night, &earlier)?;
-    summary::render(&whole, &earlier).publish(&night.path)?;
-    let text = format!("{}{}\n", failure_lines(&whole), whole.totals());
-    Ok(MergedNight { headline: Some(whole.cases_run()), merged, tally: whole.tally(), text })
+    for entry in &accepted.entries {
+        EntryReport::new(entry, None).add_to(&mut whole.judge.acceptance.entries);
+    }
+    whole.judge.take_over_runs(parts, &night.path)?;
+    let conclusion = whole.publish(folder, night, &earlier, &earlier, options)?;
+    let text = format!("{}{}\n", conclusion.terminal(&night.path), whole.totals());
+    Ok(MergedNight { headline: Some(whole.cases_run()), merged, tally: conclusion.tally(), text })
 }
 
 fn move_runs(record: &mut Record, part: &Part, night: &Night) -> anyhow::Result<()> {
@@ -87,7 +89,9 @@ fn joined(mut whole: Record, mut other: Record) -> Record {
     whole.cases.append(&mut other.cases);
     whole.figures.append(&mut other.figures);
     whole.runs.append(&mut other.runs);
-    other.entries.into_iter().for_each(|entry| entry.add_to(&mut whole.entries));
+    other.skipped.retain(|new| whole.skipped.iter().all(|known| known.case != new.case));
+    whole.skipped.append(&mut other.skipped);
+    whole.judge.join(other.judge);
     whole.coverage = sum(whole.coverage.into_iter().chain(other.coverage));
     whole
 }

@@ -3,9 +3,10 @@
 //! ```text
 //! NAME.toml ── definition ──> cases ── select, split, order ──> rounds ──> jobs
 //!                                                                           │
-//! index.html, junit.xml, summary.md <── record.json, after every run <── night
+//! index.html, junit.xml, summary.md <── record.json, after every run <── source
 //! ```
 //!
+//! The layer `night` judges the runs.
 //! Each run is a separate process, so a failure never hides another one. An invalid run is repeated
 //! with the same inputs, and the page shows how often it was invalid again; no result is ever
 //! dropped. A suite that was stopped continues where it was.
@@ -13,7 +14,6 @@
 //! The record keeps the figures of each case. `regressions` compares them with earlier nights when
 //! the night ends, and `trends` draws them.
 
-mod acceptance;
 pub(crate) mod archive;
 mod coverage;
 pub(crate) mod definition;
@@ -26,11 +26,12 @@ pub(crate) mod night;
 mod order;
 mod record;
 pub(crate) mod regressions;
+mod released;
 mod rounds;
 mod sample_report;
 mod select;
+mod source;
 mod split;
-mod summary;
+mod systems;
 mod terminal;
 pub(crate) mod trends;
-mod verdict;

@@ -1,37 +1,40 @@
 //! One night of a suite: from its options to its runs, its record and its pages.
 
-use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use nemesis::fault::parse_faults;
-use platform::{PlatformChoice, output, short_command};
+use platform::output;
 use report::exit_code::Tally;
 use report::words;
 
-use super::acceptance::Acceptance;
 use super::definition::{self, Case, Suite};
 use super::files::records;
 use super::record::{CaseRecord, FORMAT, NightRecord, Record, Skipped};
 use super::regressions::RegressionArgs;
 use super::rounds::{Rounds, failed_seeds};
-use super::{acceptance, names, order, select, split, summary, terminal};
+use super::source::{Cases, strike};
+use super::systems::Systems;
+use super::{names, order, select, split, terminal};
 use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::folder::{FolderLock, Night, Nights, now};
-use crate::campaign::jobs::{EndedJob, Job, Limits, execute};
+use crate::campaign::jobs::Limits;
+use crate::campaign::machine::Machine;
 use crate::campaign::pool::cores;
-use crate::campaign::shards::privileges::Needs;
 use crate::campaign::shards::{ShardArgs, ShardRecord, ShardRun};
 use crate::findings::accepted::AcceptedFile;
-use crate::findings::green::RETRIES_MAX;
+use crate::findings::expected::EntryReport;
+use crate::night::driver::{Driver, EXPLAINING_MIN};
+use crate::night::history::current_commit;
+use crate::night::triage::Triage;
+use crate::night::untested::{Untested, Waivers};
 use crate::run::prepare::subject::Subject;
 use crate::run::random_seed;
 use crate::usage::{BadUsage, check_bug, duration};
 
 /// Up to this number of cores, each gets a run. Larger machines are limited by their disk.
 const SMALL_MACHINE: usize = 8;
-const GIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Options of `suite`.
 #[derive(Debug, Default, Args)]
@@ -63,6 +66,15 @@ pub(crate) struct SuiteSpec {
     /// Plant a defect in the store in every run; see `list bugs`
     #[arg(long, value_name = "NAME")]
     pub(crate) bug: Option<String>,
+    /// Time after the runs for shrinking failures and gathering their causes [default: a quarter of the
+    /// time for the runs, and without --shard at least 1m]
+    #[arg(long, value_parser = duration, value_name = "TIME")]
+    pub(crate) explain_budget: Option<Duration>,
+    /// Fail for each `sometimes`, `reachable` or `always` assertion that no run reaches
+    #[arg(long)]
+    pub(crate) fail_unreached: bool,
+    #[command(flatten)]
+    pub(crate) waivers: Waivers,
     #[command(flatten)]
     pub(crate) regressions: RegressionArgs,
     #[command(flatten)]
@@ -130,21 +142,27 @@ impl Selection {
     /// Makes the runs, and writes their pages. Must be called while the process has one thread.
     pub(crate) fn run(self, spec: &SuiteSpec) -> anyhow::Result<Ended> {
         let Selection { mut suite, mut skipped, shard } = self;
-        let acceptance = Acceptance::read(&spec.accepted, &suite.cases, &spec.out)?;
-        let has_external = has_external_cluster(&suite.cases, &spec.out)?;
+        let systems = Systems::read(&suite.cases, &spec.out)?;
+        let accepted = systems.accepted(&spec.accepted)?;
+        let has_sealed = suite.cases.iter().any(|case| case.spec.is_sealed());
+        let machine = Machine::probe(has_sealed.then_some(&spec.out))?;
+        let mut untested = Untested::default();
+        untested.waived.extend(spec.waivers.waive.iter().cloned());
+        skipped.extend(systems.fit_to(&machine, &mut suite.cases, &mut untested));
+        untested.announce(shard.is_some())?;
+
         let nights = Nights::new(spec.shard.earlier(&spec.out), &suite.name)?;
-        if shard.is_some() && !has_external {
-            needs(&suite.cases).check(&spec.out)?;
-        }
-        if shard.is_none() {
-            skipped.extend(select::for_machine(&mut suite, &spec.out)?);
-        }
         let home =
             shard.as_ref().map_or_else(|| Ok(nights.clone()), |shard| shard.home(&spec.out))?;
         let is_fresh =
             spec.fresh || shard.as_ref().is_some_and(|shard| shard.unfinished(&home).is_none());
         let Open { night, mut record, earlier, _lock } = open(spec, is_fresh, &suite, &home)?;
         record.skipped = skipped;
+        record.judge.untested = untested;
+        record.judge.fails_unreached = spec.fail_unreached;
+        record.judge.history.commit.clone_from(&record.commit);
+        record.judge.accept_too(&accepted, &night.path);
+        record.runs.iter_mut().for_each(|run| strike(run, &accepted));
         // The pages link to the trends from the first run on.
         record.write_trends(&home, &night, &earlier)?;
         let shard = shard.map(|shard| ShardRun::begin(&night.path, shard)).transpose()?;
@@ -157,7 +175,7 @@ impl Selection {
         let limits = Limits {
             jobs: match spec.jobs {
                 // Its runs would meet in one cluster.
-                0 if has_external => 1,
+                0 if systems.has_external() => 1,
                 0 => default_jobs(&suite.cases, cores()),
                 given => usize::from(given),
             },
@@ -166,102 +184,83 @@ impl Selection {
             reruns: suite.reruns,
         };
         announce(&suite, &record, limits.jobs);
-        let mut due = DueJobs::new(&suite, &record, history);
+        let order = order::order(&record.cases, history.iter().map(|night| &night.record));
+        let cases = Vec::from_iter(order.into_iter().map(|position| suite.cases[position].clone()));
         // With a given seed, or without a budget, the runs must not depend on earlier results.
         let retries = spec.budget.is_some() && spec.seed.is_none();
-        let first = due.first_round(if retries { history } else { &[] });
-
-        let runs = ChildRuns::prepare()?;
-        record.runs.iter_mut().for_each(|run| acceptance::strike(run, &acceptance.accepted));
-        let add = |record: &mut Record, mut ended: EndedJob| {
-            acceptance::strike(&mut ended.record, &acceptance.accepted);
-            ended.record.announce();
-            record.add_run(&night, ended.record);
-            record.save(&night)?;
-            shard.iter().try_for_each(|shard| shard.save(false))?;
-            record.write_pages(&home, &night, &earlier)
+        let mut source = Cases {
+            rounds: Rounds::new(cases.clone(), record.seed),
+            first: Some(failed_seeds(&cases, if retries { history } else { &[] })),
+            record,
+            cases: &suite.cases,
+            systems: &systems,
+            accepted: &accepted,
+            has_budget: budget.is_some(),
+            entry: None,
+            night: &night,
+            home: &home,
+            earlier: &earlier,
+            shard: shard.as_ref(),
         };
-        execute(
-            &runs,
-            &night.path,
-            first,
-            limits,
-            || due.next_round(),
-            |ended| add(&mut record, ended),
-        )?;
-        for _ in 0..RETRIES_MAX {
-            let again = due.retries(record.missed_cases());
-            execute(
-                &runs,
-                &night.path,
-                again,
-                Limits { deadline: None, ..limits },
-                Vec::new,
-                |ended| add(&mut record, ended),
-            )?;
-        }
-        acceptance.try_scenarios(
-            &runs,
-            &night,
-            &mut record,
-            spec.bug.as_deref(),
-            spec.shard.shard,
-        )?;
+        let runs = ChildRuns::prepare()?;
+        make_runs(&runs, &mut source, spec, limits)?;
+
+        let mut record = source.record;
         record.finished = (!runs.is_stopped()).then(now);
-        record.conclude(&night, history, spec.regressions)?;
-        record.write_trends(&home, &night, &earlier)?;
-        record.write_pages(&home, &night, &earlier)?;
-        summary::render(&record, history).publish(&night.path)?;
-        let mut tally = record.tally();
+        let conclusion = record.publish(&home, &night, &earlier, history, spec.regressions)?;
+        let mut tally = conclusion.tally();
         shard.iter().try_for_each(|shard| shard.end(&runs, &mut tally))?;
-        Ok(Ended { summary: terminal::last_lines(&record, &night, tally.exit()), tally })
+        Ok(Ended {
+            summary: terminal::last_lines(&record, &conclusion, &night, tally.exit()),
+            tally,
+        })
     }
 }
 
-/// The jobs that a night has not made. A continued suite makes no run twice, in any round: the two
-/// would share a folder.
-struct DueJobs {
-    cases: Vec<Case>,
-    rounds: Rounds,
-    done: Record,
-}
-
-impl DueJobs {
-    fn new(suite: &Suite, record: &Record, history: &[NightRecord]) -> DueJobs {
-        let order = order::order(&record.cases, history.iter().map(|night| &night.record));
-        let cases: Vec<Case> =
-            order.into_iter().map(|position| suite.cases[position].clone()).collect();
-        DueJobs { rounds: Rounds::new(cases.clone(), record.seed), cases, done: record.clone() }
-    }
-
-    fn is_due(&self, job: &Job) -> bool {
-        self.done.runs_of(&job.name).all(|run| run.seed != job.seed)
-    }
-
-    /// The seeds that failed in these nights, and then one round.
-    fn first_round(&mut self, nights: &[NightRecord]) -> Vec<Job> {
-        let mut jobs = failed_seeds(&self.cases, nights);
-        jobs.extend(self.rounds.next_round());
-        jobs.retain(|job| self.is_due(job));
-        jobs
-    }
-
-    /// One job with a new seed for each of these cases.
-    fn retries(&mut self, mut cases: BTreeSet<String>) -> Vec<Job> {
-        if cases.is_empty() {
-            return Vec::new();
-        }
-        self.next_round().into_iter().filter(|job| cases.remove(&job.name)).collect()
-    }
-
-    fn next_round(&mut self) -> Vec<Job> {
-        loop {
-            let round = self.rounds.next_round();
-            if round.is_empty() || round.iter().any(|job| self.is_due(job)) {
-                return round.into_iter().filter(|job| self.is_due(job)).collect();
-            }
+/// The cases, the scenarios of accepted findings, the controls, and then the work on the findings.
+fn make_runs(
+    runs: &ChildRuns,
+    source: &mut Cases<'_>,
+    spec: &SuiteSpec,
+    limits: Limits,
+) -> anyhow::Result<()> {
+    let Cases { cases, systems, accepted, night, .. } = *source;
+    let triage = Triage::new(night.path.clone(), systems.baselines(cases), |_| {});
+    let mut driver = Driver::new(runs, &night.path, accepted, triage, limits.jobs);
+    let began = Instant::now();
+    driver.run(source, limits)?;
+    driver.make_up_for_misses(source, false)?;
+    for (position, entry) in accepted.entries.iter().enumerate() {
+        let subject = systems.all().find(|subject| subject.name() == entry.system);
+        let name = subject.or(systems.all().next()).map_or("", Subject::name);
+        EntryReport::new(entry, entry.mismatch(name, &BTreeMap::new()))
+            .add_to(&mut source.record.judge.acceptance.entries);
+        if let Some(subject) =
+            subject.filter(|_| spec.shard.shard.is_none_or(|it| it.has(position)))
+        {
+            source.entry = Some(&entry.issue);
+            driver.try_entry(source, position, subject, spec.bug.as_deref(), None)?;
         }
     }
+    source.entry = None;
+    let judge = &mut source.record.judge;
+    judge.controls.0.clear();
+    // Controls back up valid runs, and `merge` may accept the failures of a shard.
+    let may_pass = |case: &&Case| {
+        judge.accounts().any(|(name, account)| {
+            *name == case.record.id
+                && (account.valid > 0 || source.shard.is_some() && account.is_tested())
+        })
+    };
+    for group in systems.controlled(cases.iter().filter(may_pass)) {
+        judge.controls.make(runs, &night.path, &group)?;
+    }
+
+    // Several shards often explain the same finding, so they get no minimum.
+    let least = if source.shard.is_some() { Duration::ZERO } else { EXPLAINING_MIN };
+    let explaining =
+        spec.explain_budget.unwrap_or((spec.budget.unwrap_or(began.elapsed()) / 4).max(least));
+    driver.explain(source, explaining, Duration::ZERO)
 }
 
 fn announce(suite: &Suite, record: &Record, jobs: usize) {
@@ -272,20 +271,6 @@ fn announce(suite: &Suite, record: &Record, jobs: usize) {
         words::counted(record.runs.len() as u64, "run"),
         words::duration(terminal::round(&suite.cases).as_nanos() as u64 / jobs as u64),
     ));
-}
-
-/// The parts of the machine that these cases use.
-fn needs(cases: &[Case]) -> Needs {
-    let mut needs = Needs::default();
-    for Case { record, spec } in cases {
-        if spec.is_sealed() {
-            needs.add_sealed_runs();
-        } else if spec.platform != PlatformChoice::Loopback {
-            // With a scenario, the faults of a case are only its label.
-            needs.add_real_runs(parse_faults(&record.faults).unwrap_or_default());
-        }
-    }
-    needs
 }
 
 /// Continues the latest night of the suite if it was stopped and has the same cases, or begins a new
@@ -328,23 +313,6 @@ fn open(spec: &SuiteSpec, is_fresh: bool, suite: &Suite, home: &Nights) -> anyho
     Ok(Open { night, record, earlier, _lock: lock })
 }
 
-/// None outside of a git checkout.
-fn current_commit() -> Option<String> {
-    let command = ["git", "rev-parse", "--short", "HEAD"].map(str::to_owned);
-    Some(short_command::run(&command, GIT_TIMEOUT).ok()?.success().ok()?.trim().to_owned())
-}
-
-/// Whether a case runs on a cluster that the harness does not start. Fails for a faulty description.
-fn has_external_cluster(cases: &[Case], out: &Path) -> Result<bool, BadUsage> {
-    let files: BTreeSet<&Path> =
-        cases.iter().filter_map(|case| case.spec.adapter.as_deref()).collect();
-    let mut has_external = false;
-    for file in files {
-        has_external |= Subject::from_file(file, out)?.description.external.is_some();
-    }
-    Ok(has_external)
-}
-
 /// The default number of concurrent runs.
 fn default_jobs(cases: &[Case], cores: usize) -> usize {
     let limit = |case: &Case| {
@@ -385,7 +353,7 @@ mod tests {
             let text = format!("workloads = ['set']\n{nodes}\n[client]\nrun = ['true']");
             std::fs::write(&path, text).unwrap();
             let case = with_argument(format!("--adapter={}", path.display()));
-            has_external_cluster(&[case], folder.path()).ok()
+            Systems::read(&[case], folder.path()).ok().map(|systems| systems.has_external())
         };
         assert_eq!(is_external("[external]\naddresses = ['127.0.0.1:1']"), Some(true));
         assert_eq!(is_external("[node]\nstart = ['true']"), Some(false));

@@ -1,18 +1,22 @@
 //! `record.json`: the progress of a suite. It is written after every run.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use report::coverage::CoverageCell;
-use report::exit_code::{Exit, Tally};
+use report::exit_code::Exit;
 use report::words;
 use serde::{Deserialize, Serialize};
 
 use super::regressions::Changes;
+use crate::campaign::job_summary::JobSummary;
 use crate::campaign::run_record::RunRecord;
 use crate::campaign::shards::Merged;
 use crate::comparison::case_figures::CaseFigures;
 use crate::comparison::series::{Kind, SAMPLES_MIN};
 use crate::findings::expected::EntryReport;
+use crate::night::item::{Conclusion, Item, Kind as ItemKind, Note};
+use crate::night::judge::Judge;
 
 /// Version of `record.json`.
 pub(super) const FORMAT: u32 = 1;
@@ -96,6 +100,9 @@ pub(super) struct Record {
     pub(super) sample_report: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) entries: Vec<EntryReport>,
+    /// The records of earlier releases get it when they are read.
+    #[serde(default)]
+    pub(super) judge: Judge,
 }
 
 /// A case that the system of `--adapter`, or this machine, cannot have.
@@ -112,55 +119,57 @@ impl std::fmt::Display for Skipped {
     }
 }
 
-/// A run that was not valid.
-pub(super) struct Failure<'a> {
-    pub(super) run: &'a RunRecord,
-    /// The number of its repetitions that were invalid too, and of all of them.
-    pub(super) repetitions: (usize, usize),
-    /// In a merged night, the further runs with the same kind of violation.
-    pub(super) alike: Vec<&'a RunRecord>,
-}
-
 /// The record of a night, with the name of its folder.
 pub(super) struct NightRecord {
     pub(super) name: String,
     pub(super) record: Record,
 }
 
-/// For each case, its worst run in the newest of these records that has a run of it.
-pub(super) fn last_results(earlier: &[NightRecord]) -> BTreeMap<&str, &RunRecord> {
-    let mut results = BTreeMap::new();
-    for (case, mut runs) in earlier.iter().rev().flat_map(|night| night.record.by_case()) {
-        runs = super::verdict::without_misses(runs);
-        let worst = runs.iter().map(|run| run.exit()).collect::<Tally>().exit();
-        results.extend(runs.into_iter().find(|run| run.exit() == worst).map(|run| (case, run)));
-    }
-    results
-}
-
 impl Record {
+    /// The items of the judge, and the regressions.
+    pub(super) fn conclusion(&self) -> Conclusion {
+        let mut conclusion = self.judge.conclude(self.finished.is_some(), self.merged.as_ref());
+        conclusion.items.extend(self.changes.items(self));
+        conclusion.items.sort_by_key(|item| (item.kind == ItemKind::Past, !item.fails()));
+        conclusion.notes.extend([
+            Note::new("failover", "Failover", self.failover_lines()),
+            Note::new(
+                "uncertain",
+                "Changes that may have another cause",
+                self.changes.uncertain.clone(),
+            ),
+            Note::new("skipped", "Skipped", self.skipped.iter().map(ToString::to_string).collect()),
+        ]);
+        conclusion
+    }
+
     /// Its result in a few words. A pass says how many cases the budget has left to it.
-    pub(super) fn headline(&self) -> String {
-        let exit = self.tally_of_runs().exit();
+    pub(super) fn headline(&self, conclusion: &Conclusion) -> String {
+        let have_runs_passed =
+            conclusion.failing().all(|it| matches!(it.kind, ItemKind::Regression(_)));
         let mut parts = Vec::new();
-        if exit != Exit::Valid || !self.changes.fails() {
-            parts.push(self.word().to_owned());
+        if !have_runs_passed || !self.changes.fails() {
+            parts.push(conclusion.word().to_owned());
         }
         if !self.changes.regressions.is_empty() {
             parts.push(words::counted(self.changes.regressions.len() as u64, "regression"));
         }
-        if exit == Exit::Valid && !self.not_run().is_empty() {
+        if have_runs_passed && !self.not_run().is_empty() {
             parts.push(self.cases_run());
         }
         parts.join(", ")
     }
 
-    pub(super) fn word(&self) -> &'static str {
-        match self.tally_of_runs().exit() {
-            Exit::Valid if self.changes.fails() => "regression",
-            Exit::Unknown if self.finished.is_none() => "not finished",
-            exit => exit.word(),
-        }
+    /// `summary.md` of the night in this folder.
+    pub(super) fn summary(&self, conclusion: &Conclusion, folder: &Path) -> JobSummary {
+        let title = format!("Suite {}: {}", self.suite, self.headline(conclusion));
+        let figures = words::counted(self.changes.compared as u64, "figure");
+        let Record { version, seed, .. } = self;
+        let totals = format!(
+            "{}. {figures} had a baseline in earlier nights. Breakwater {version}, suite seed {seed}.",
+            self.totals()
+        );
+        conclusion.markdown(&title, &totals, folder)
     }
 
     /// Such as `2 of 3 cases ran`.
@@ -169,49 +178,10 @@ impl Record {
         format!("{} of {cases} ran", self.cases.len() - self.not_run().len())
     }
 
-    /// The runs that keep it from being green; invalid runs first. A merged night has each kind
-    /// of violation once.
-    pub(super) fn failures(&self) -> Vec<Failure<'_>> {
-        let mut repetitions: BTreeMap<(&str, u64), (usize, usize)> = BTreeMap::new();
-        for run in self.runs.iter().filter(|run| run.repetition) {
-            let (invalid, all) = repetitions.entry((&run.case, run.seed)).or_default();
-            *invalid += usize::from(run.exit() == Exit::Invalid);
-            *all += 1;
-        }
-        let mut failures: Vec<Failure<'_>> = Vec::new();
-        let mut positions: BTreeMap<&str, usize> = BTreeMap::new();
-        let counts = self.counts_against();
-        let mut listed = BTreeSet::new();
-        // A repetition is listed if its first run is not, as when that run had only accepted failures.
-        for run in self
-            .runs
-            .iter()
-            .filter(|run| counts(run) && (listed.insert((&run.case, run.seed)) || !run.repetition))
-        {
-            let kind = run
-                .violation
-                .as_deref()
-                .filter(|_| self.merged.is_some() && run.remaining.len() <= 1);
-            let first = kind.map(|kind| *positions.entry(kind).or_insert(failures.len()));
-            match first.and_then(|position| failures.get_mut(position)) {
-                Some(first) => first.alike.push(run),
-                None => {
-                    let repetitions = repetitions
-                        .get(&(run.case.as_str(), run.seed))
-                        .copied()
-                        .unwrap_or_default();
-                    failures.push(Failure { run, repetitions, alike: Vec::new() });
-                }
-            }
-        }
-        failures.sort_by_key(|failure| failure.run.exit() != Exit::Invalid);
-        failures
-    }
-
     /// Such as `3 runs: 1 valid, 2 invalid, 0 neither; 1 of 4 cases not run`.
     pub(super) fn totals(&self) -> String {
         let counts = self.counts().map(|count| count as u64);
-        let accepted: usize = self.accepted().values().sum();
+        let accepted = self.accepted();
         let runs = words::counted(counts.iter().sum::<u64>() + accepted as u64, "run");
         let [valid, invalid, other] = counts.map(words::count);
         let mut text = format!("{runs}: {valid} valid, {invalid} invalid, {other} neither");
@@ -225,13 +195,6 @@ impl Record {
             0 => text,
             count => format!("{text}; {count} of {} cases not run", self.cases.len()),
         }
-    }
-
-    /// Counts its runs, and its regressions if they fail it.
-    pub(super) fn tally(&self) -> Tally {
-        let mut tally = self.tally_of_runs();
-        tally.extend(self.changes.fails().then_some(Exit::Invalid));
-        tally
     }
 
     /// The name of the night with its commits.
@@ -269,37 +232,9 @@ impl Record {
         self.runs.iter().filter(|run| run.accepted.is_none())
     }
 
-    /// The accepted findings that occurred, each with its number of runs without repetitions.
-    pub(super) fn accepted(&self) -> BTreeMap<&str, usize> {
-        let mut counts = BTreeMap::new();
-        let first_runs = self.runs.iter().filter(|run| !run.repetition);
-        first_runs
-            .filter_map(|run| run.accepted.as_deref())
-            .for_each(|label| *counts.entry(label).or_default() += 1);
-        counts
-    }
-
-    /// A line for each entry.
-    pub(super) fn accepted_lines(&self) -> Vec<String> {
-        let mut counts: BTreeMap<String, u64> = BTreeMap::new();
-        for run in self.runs.iter().filter(|run| !run.repetition) {
-            let labels = BTreeSet::from_iter(run.struck_by.iter().chain(&run.accepted));
-            labels.into_iter().for_each(|label| *counts.entry(label.clone()).or_default() += 1);
-        }
-        let line = |entry: &EntryReport| {
-            format!(
-                "{}: {}",
-                entry.label,
-                entry.words(counts.remove(&entry.label.to_string()).unwrap_or(0))
-            )
-        };
-        let mut lines = Vec::from_iter(self.entries.iter().map(line));
-        lines.extend(
-            counts.into_iter().map(|(label, runs)| {
-                format!("{label}: occurred in {}", words::counted(runs, "run"))
-            }),
-        );
-        lines
+    /// The number of runs with only accepted failures, without repetitions.
+    pub(super) fn accepted(&self) -> usize {
+        self.runs.iter().filter(|run| !run.repetition && run.accepted.is_some()).count()
     }
 
     /// The runs of each case that has any.
@@ -333,6 +268,22 @@ impl Record {
     }
 }
 
+/// The failing items in which a run has a part.
+pub(super) fn items_of<'a>(run: &RunRecord, conclusion: &'a Conclusion) -> Vec<&'a Item> {
+    let has_part = |item: &&Item| match item.kind {
+        ItemKind::Gap => {
+            item.subjects.contains(&run.case)
+                && run.exit() != Exit::Valid
+                && run.remaining.is_empty()
+        }
+        _ => run
+            .remaining
+            .iter()
+            .any(|seen| item.failures.iter().any(|it| it.anywhere().names(seen))),
+    };
+    conclusion.failing().filter(has_part).collect()
+}
+
 #[cfg(test)]
 pub(super) mod fixtures {
     use super::*;
@@ -351,6 +302,7 @@ pub(super) mod fixtures {
             exit_code,
             folder: Some(format!("runs/{seed}")),
             command: format!("harness --seed {seed}"),
+            portable_command: None,
             summary: "every key has a legal order".to_owned(),
             figures: None,
             availability: Some(0.97),
@@ -368,7 +320,7 @@ pub(super) mod fixtures {
     }
 
     pub(in crate::suites) fn record(cases: Vec<CaseRecord>, runs: Vec<RunRecord>) -> Record {
-        Record {
+        let mut record = Record {
             format: FORMAT,
             suite: "nightly".to_owned(),
             about: "What a night is for.".to_owned(),
@@ -379,7 +331,9 @@ pub(super) mod fixtures {
             cases,
             runs,
             ..Record::default()
-        }
+        };
+        crate::suites::released::upgrade(&mut record, Path::new("/nowhere"));
+        record
     }
 }
 
@@ -395,10 +349,13 @@ mod tests {
         let kill = case("register", "kill");
         let runs = [0, 255, 1, 2].map(|code| run(&kill, code as u64, code));
         assert_eq!(
-            record(vec![kill.clone()], runs.to_vec()).tally().exit_code(),
+            record(vec![kill.clone()], runs.to_vec()).conclusion().tally().exit_code(),
             exit_code::INVALID
         );
-        assert_eq!(record(vec![kill.clone()], Vec::new()).tally().exit_code(), exit_code::UNKNOWN);
+        assert_eq!(
+            record(vec![kill.clone()], Vec::new()).conclusion().tally().exit_code(),
+            exit_code::UNKNOWN
+        );
         let none = record(vec![kill], Vec::new());
         assert_eq!(none.not_run().len(), 1);
     }
@@ -407,13 +364,19 @@ mod tests {
     fn a_pass_needs_an_end_and_says_how_many_cases_ran() {
         let cases = vec![case("register", "kill"), case("set", "kill")];
         let night = record(cases.clone(), vec![run(&cases[0], 1, 0)]);
-        assert_eq!((night.tally().exit_code(), &*night.headline()), (0, "valid, 1 of 2 cases ran"));
+        assert_eq!(
+            (night.conclusion().tally().exit_code(), &*night.headline(&night.conclusion())),
+            (0, "valid, 1 of 2 cases ran")
+        );
         let stopped = Record { finished: None, ..night };
-        assert_eq!((stopped.tally().exit_code(), &*stopped.headline()), (2, "not finished"));
+        assert_eq!(
+            (stopped.conclusion().tally().exit_code(), &*stopped.headline(&stopped.conclusion())),
+            (2, "not finished")
+        );
     }
 
     #[test]
-    fn a_merged_night_has_each_kind_of_violation_once_and_is_not_valid_while_incomplete() {
+    fn a_stored_night_has_each_kind_of_violation_once_and_is_not_valid_while_incomplete() {
         let kill = case("register", "kill");
         let with = |seed, kind: &str| RunRecord {
             violation: Some(kind.to_owned()),
@@ -421,15 +384,12 @@ mod tests {
         };
         let mut night =
             record(vec![kill.clone()], vec![with(1, "crash"), with(2, "set"), with(3, "crash")]);
-        assert_eq!(night.failures().len(), 3);
+        assert_eq!(Vec::from_iter(night.conclusion().items.iter().map(|item| item.runs)), [2, 1]);
         night.merged =
             Some(Merged { problems: vec!["shard 2/2 is missing".to_owned()], ..Merged::default() });
-        let failures =
-            night.failures().into_iter().map(|failure| (failure.run.seed, failure.alike.len()));
-        assert_eq!(failures.collect::<Vec<_>>(), [(1, 1), (2, 0)]);
-        assert_eq!(night.tally().exit_code(), exit_code::INVALID);
-        night.runs = vec![run(&kill, 1, 0)];
-        assert_eq!(night.tally().exit_code(), exit_code::UNKNOWN);
+        assert_eq!(night.conclusion().tally().exit_code(), exit_code::INVALID);
+        night.judge = record(vec![kill.clone()], vec![run(&kill, 1, 0)]).judge;
+        assert_eq!(night.conclusion().tally().exit_code(), exit_code::UNKNOWN);
     }
 
     #[test]
@@ -439,7 +399,7 @@ mod tests {
         let again = |code| RunRecord { repetition: true, ..run(&kill, 5, code) };
         let other = RunRecord { repetition: true, ..run(&kill, 6, exit_code::INVALID) };
         let record = record(vec![kill.clone()], vec![first.clone(), again(1), again(0), other]);
-        assert_eq!(record.failures()[0].repetitions, (1, 2));
+        assert_eq!(record.conclusion().items.len(), 1);
         assert_eq!(record.counts(), [0, 1, 0]);
     }
 }

@@ -5,13 +5,16 @@
 
 use std::collections::BTreeSet;
 
+use report::exit_code::Exit;
 use report::words;
 use serde::{Deserialize, Serialize};
 
 use super::record::{NightRecord, Record};
+use super::trends;
 use crate::comparison::case_figures::CaseFigures;
 use crate::comparison::nights::{decisive_figures, other_cause};
 use crate::comparison::series::{Conditions, Kind, NOT_SERVED, SAMPLES_MIN, Series};
+use crate::night::item::{Age, Item, Kind as ItemKind, Status};
 
 /// Most nights in a baseline.
 const BASELINE_NIGHTS: usize = 7;
@@ -58,6 +61,9 @@ pub(super) struct Change {
     last_good: String,
     /// The inputs that differ between those two nights.
     inputs: Vec<String>,
+    /// The same nights for the table; empty in the records of earlier releases.
+    #[serde(default)]
+    age: Age,
 }
 
 impl Change {
@@ -97,6 +103,31 @@ impl Changes {
         self.options.fail_on_regression && !self.regressions.is_empty()
     }
 
+    /// An item for each regression of this night, and for each regression that has ended.
+    pub(super) fn items(&self, record: &Record) -> impl Iterator<Item = Item> {
+        let exit = if self.fails() { Exit::Invalid } else { Exit::Valid };
+        let open = self.regressions.iter().map(move |change| Item {
+            reasons: vec![change.details()],
+            age: Some(change.age.clone()),
+            runs: record.runs_of(&change.case).count() as u64,
+            subjects: [change.case.clone()].into(),
+            page: Some(trends::link(&change.case)),
+            command: record
+                .runs_of(&change.case)
+                .next()
+                .map(|run| run.portable_command.as_ref().unwrap_or(&run.command).clone()),
+            ..Item::new(
+                ItemKind::Regression(format!("{}: {}", change.case, change.figure)),
+                exit,
+                change.title(),
+            )
+        });
+        open.chain(self.ended.iter().map(|line| Item {
+            age: Some(Age { status: Status::Gone, ..Age::default() }),
+            ..Item::new(ItemKind::Past, Exit::Valid, format!("Back at the baseline: {line}"))
+        }))
+    }
+
     pub(super) fn regression(&self, case: &str, figure: &str) -> Option<&Change> {
         self.regressions.iter().find(|change| change.case == case && change.figure == figure)
     }
@@ -117,14 +148,21 @@ impl Changes {
             let history =
                 CaseHistory { case, tonight, earlier: comparable(case, tonight, earlier) };
             for figure in tonight.series.keys() {
-                changes.add(&history, figure, figures, record.label(name));
+                changes.add(&history, figure, figures, record, name);
             }
         }
         changes.regressions.sort_by_key(|change| change.now.kind);
         changes
     }
 
-    fn add(&mut self, history: &CaseHistory<'_>, figure: &str, figures: usize, night: String) {
+    fn add(
+        &mut self,
+        history: &CaseHistory<'_>,
+        figure: &str,
+        figures: usize,
+        record: &Record,
+        name: &str,
+    ) {
         let CaseHistory { case, tonight, .. } = *history;
         let now = tonight.series[figure].clone();
         let measured = history.earlier.iter().filter(|it| it.figures.series.contains_key(figure));
@@ -150,7 +188,11 @@ impl Changes {
                 // Too few samples, or samples that were cut short early, say nothing new.
                 let is_news = now.count() >= SAMPLES_MIN && now.median() > open.baseline.median();
                 let now = if is_news { now } else { open.now.clone() };
-                self.regressions.push(Change { now, ..open.clone() });
+                self.regressions.push(Change {
+                    now,
+                    age: Age { status: Status::Ongoing, ..open.age.clone() },
+                    ..open.clone()
+                });
             }
             return;
         }
@@ -171,7 +213,12 @@ impl Changes {
             baseline,
             now,
             runs_with_other_seeds: conditions.runs_with_other_seeds,
-            since: night,
+            since: record.label(name),
+            age: Age {
+                status: Status::New,
+                last_good: Some(last.night.record.judge.commit_or(&last.night.name)),
+                first_bad: Some(record.judge.commit_or(name)),
+            },
             last_good: last.night.record.label(&last.night.name),
             inputs: changed_inputs(last.figures, tonight),
         };
@@ -233,7 +280,7 @@ mod tests {
 
     use super::*;
     use crate::suites::record::fixtures::{case, record, run};
-    use crate::suites::{index, junit, summary, terminal};
+    use crate::suites::{index, junit};
 
     const FAILING: RegressionArgs =
         RegressionArgs { fail_on_regression: true, new_baseline: false };
@@ -267,14 +314,15 @@ mod tests {
     fn every_summary_says_what_became_worse_by_how_much_and_since_when() {
         let mut nights = Vec::new();
         add(&mut nights, sealed(600), FAILING);
-        let calm = summary::render(&add(&mut nights, sealed(610), FAILING), &[]);
+        let summary = |night: &Record| night.summary(&night.conclusion(), "".as_ref());
+        let calm = summary(&add(&mut nights, sealed(610), FAILING));
         for word in ["slower", "worse", "regress", "longer"] {
             assert!(!calm.text().to_lowercase().contains(word), "{}", calm.text());
         }
         let mut slow = add(&mut nights, sealed(900), FAILING);
         for text in [
-            summary::render(&slow, &[]).text().to_owned(),
-            terminal::failure_lines(&slow),
+            summary(&slow).text().to_owned(),
+            slow.conclusion().terminal("".as_ref()),
             index::render(&slow, &[]),
             junit::render(&slow).unwrap(),
         ] {
@@ -284,9 +332,12 @@ mod tests {
                 "{text}"
             );
         }
-        assert_eq!(slow.tally().exit_code(), 1);
+        assert_eq!(slow.conclusion().tally().exit_code(), 1);
         slow.changes.options.fail_on_regression = false;
-        assert_eq!((slow.tally().exit_code(), &*slow.headline()), (0, "valid, 1 regression"));
+        assert_eq!(
+            (slow.conclusion().tally().exit_code(), &*slow.headline(&slow.conclusion())),
+            (0, "valid, 1 regression")
+        );
         assert!(!junit::render(&slow).unwrap().contains("<failure"));
     }
 

@@ -4,7 +4,7 @@ use report::exit_code::Exit;
 use systems::seed::stream;
 
 use super::definition::Case;
-use super::record::{NightRecord, last_results};
+use super::record::NightRecord;
 use crate::campaign::jobs::Job;
 use crate::campaign::seeds::{SEEDS, conclusive_seed};
 
@@ -20,10 +20,14 @@ fn job(case: &Case, seed: u64) -> Job {
 
 /// For each case that showed a defect the last time, a run with the same seed.
 pub(super) fn failed_seeds(cases: &[Case], earlier: &[NightRecord]) -> Vec<Job> {
-    let last = last_results(earlier);
     let retry = |case: &Case| {
-        let run = last.get(case.record.id.as_str())?;
-        matches!(run.exit(), Exit::Invalid | Exit::NotRecovered).then(|| job(case, run.seed))
+        let id = &case.record.id;
+        let last = earlier.iter().find(|night| night.record.runs_of(id).next().is_some())?;
+        let failed = last
+            .record
+            .runs_of(id)
+            .find(|run| matches!(run.exit(), Exit::Invalid | Exit::NotRecovered));
+        Some(job(case, failed?.seed))
     };
     cases.iter().filter_map(retry).collect()
 }
@@ -40,11 +44,13 @@ impl Rounds {
         Rounds { cases, seed, next: 0 }
     }
 
-    pub(super) fn next_round(&mut self) -> Vec<Job> {
+    /// The runs of all cases, or of `only` this case.
+    pub(super) fn next_round(&mut self, only: Option<&str>) -> Vec<Job> {
         let round = self.next;
         self.next += 1;
         let mut jobs = Vec::new();
-        for case in &self.cases {
+        for case in self.cases.iter().filter(|case| only.is_none_or(|only| case.record.id == only))
+        {
             for number in 0..u64::from(case.record.seeds) {
                 let which = round * u64::from(case.record.seeds) + number;
                 let seed = stream(self.seed, &format!("{} {which}", case.record.id)) % SEEDS;
@@ -76,7 +82,7 @@ mod tests {
         };
         for name in ["smoke", "nightly"] {
             let mut rounds = Rounds::new(super::super::definition::load(name).unwrap().cases, 7);
-            let jobs: Vec<Job> = (0..5).flat_map(|_| rounds.next_round()).collect();
+            let jobs: Vec<Job> = (0..5).flat_map(|_| rounds.next_round(None)).collect();
             for job in &jobs {
                 assert!(is_conclusive(job, job.seed), "{}", job.slot);
             }
@@ -95,10 +101,11 @@ mod tests {
                 .to_vec();
         let rounds = || Rounds { cases: cases.clone(), seed: 7, next: 0 };
         let mut first = rounds();
-        let jobs: Vec<Job> = (0..3).flat_map(|_| first.next_round()).collect();
+        let jobs: Vec<Job> = (0..3).flat_map(|_| first.next_round(None)).collect();
         let mut slots: Vec<String> = jobs.iter().map(|job| job.slot.clone()).collect();
         assert!(slots[0].starts_with("register_kill_pause-"), "{}", slots[0]);
-        let again: Vec<String> = rounds().next_round().into_iter().map(|job| job.slot).collect();
+        let again: Vec<String> =
+            rounds().next_round(None).into_iter().map(|job| job.slot).collect();
         assert_eq!(slots[..3], again);
         slots.sort();
         slots.dedup();

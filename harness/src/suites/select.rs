@@ -1,10 +1,7 @@
-//! Fits the cases of a suite to the system of `--adapter`, and to the machine.
-
-use std::path::Path;
+//! Fits the cases of a suite to the system of `--adapter`.
 
 use super::definition::{Case, Suite};
 use super::record::Skipped;
-use crate::campaign::shards::privileges::try_sealed_world;
 use crate::run::prepare::fit::refusal;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::prepare::subject::Subject;
@@ -40,18 +37,6 @@ pub(super) fn for_system(suite: &mut Suite, subject: &Subject) -> Result<Vec<Ski
         return Err(BadUsage(format!("{name} can have no case of this suite; {first}")));
     }
     Ok(skipped)
-}
-
-/// Takes the sealed cases out of a built-in suite if this machine has no sealed world. Must be called
-/// while the process has one thread.
-pub(super) fn for_machine(suite: &mut Suite, out: &Path) -> anyhow::Result<Vec<Skipped>> {
-    if !suite.is_built_in || !suite.cases.iter().any(|case| case.spec.is_sealed()) {
-        return Ok(Vec::new());
-    }
-    let Some(error) = try_sealed_world(out)? else { return Ok(Vec::new()) };
-    let reason = format!("this machine has no sealed world: {error}").replace('\n', "; ");
-    let sealed = suite.cases.extract_if(.., |case| case.spec.is_sealed());
-    Ok(sealed.map(|case| Skipped { case: case.record.id, reason: reason.clone() }).collect())
 }
 
 fn names_system(argument: &str) -> bool {

@@ -36,11 +36,16 @@ pub(super) fn cases_of(shard: Shard, cases: &[Case]) -> Result<Vec<Case>, BadUsa
     Ok(own.into_iter().map(|position| cases[position].clone()).collect())
 }
 
-/// A text that is the same for shards of the same cases, wherever their description is.
+/// A text that is the same for shards of the same cases, wherever their description and scenarios are.
 pub(super) fn plan(cases: &[Case]) -> String {
     let text = |Case { record: case, .. }: &Case| {
-        let arguments: Vec<_> =
-            case.arguments.iter().filter(|argument| !argument.starts_with("--adapter=")).collect();
+        let arguments: Vec<_> = case
+            .arguments
+            .iter()
+            .filter(|argument| {
+                !argument.starts_with("--adapter=") && !argument.starts_with("--scenario=/")
+            })
+            .collect();
         format!("{} {} {arguments:?}", case.id, case.seeds)
     };
     let texts: String = cases.iter().map(text).collect();

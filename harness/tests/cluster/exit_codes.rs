@@ -27,11 +27,6 @@ pub(crate) fn tests() -> Vec<Test> {
         sealed("a_client_that_crashes_is_unknown", a_client_that_crashes),
         sealed("changes_after_the_last_fault_prove_nothing", changes_after_the_last_fault),
         sealed("a_search_keeps_to_the_given_faults", a_search_keeps_to_the_given_faults),
-        Test::new(
-            "exit_codes::a_missed_recovery_counts_only_alone",
-            &[Python],
-            a_missed_recovery_counts_only_alone,
-        ),
         Test::new("exit_codes::a_stopped_suite_repeats_the_cut_run", &[Python], a_stopped_suite),
         Test::new("exit_codes::a_hangup_heals_the_faults", &[Python], a_hangup_heals_the_faults),
     ]
@@ -41,7 +36,7 @@ const RUN: &str = "--adapter=mine.toml --nodes=1 --keys=1 --rate=30";
 const HUNT: &str = "hunt --adapter=mine.toml --jobs=1 --seed=1 --explain-budget=0s";
 
 /// A folder with `mine.toml`, whose server has this defect.
-fn folder_with(switch: &str) -> TestFolder {
+pub(crate) fn folder_with(switch: &str) -> TestFolder {
     let dir = TestFolder::new();
     let description = format!(
         r#"
@@ -66,7 +61,7 @@ fn start<'a>(dir: &'a TestFolder, line: &str) -> Running<'a> {
 }
 
 #[track_caller]
-fn expect(dir: &TestFolder, code: i32, line: &str, said: &str) -> Ended {
+pub(crate) fn expect(dir: &TestFolder, code: i32, line: &str, said: &str) -> Ended {
     let ended = start(dir, line).wait();
     ended.assert_code(code);
     assert!(ended.stdout.contains(said) || ended.stderr.contains(said), "{said:?} in {ended:?}");
@@ -74,7 +69,7 @@ fn expect(dir: &TestFolder, code: i32, line: &str, said: &str) -> Ended {
 }
 
 /// The only night of a suite or a search, once it has this file.
-fn night(dir: &TestFolder, group: &str, file: &str) -> PathBuf {
+pub(crate) fn night(dir: &TestFolder, group: &str, file: &str) -> PathBuf {
     let find = || {
         let nights = fs::read_dir(dir.path().join("results").join(group)).ok()?;
         nights.flatten().map(|night| night.path()).find(|night| night.join(file).exists())
@@ -116,17 +111,6 @@ fn a_search_keeps_to_the_given_faults() {
     );
     expect(&dir, 0, &again, "findings    0");
     expect(&dir, 1, &format!("{again} --faults=kill"), "finding 1 after");
-}
-
-fn a_missed_recovery_counts_only_alone() {
-    for (switch, code) in [("stalls-once", 0), ("stays-down", 1)] {
-        let dir = folder_with(switch);
-        let path = dir.path().join("mine.toml");
-        fs::write(&path, text(&path).replace("keys = [1]", "keys = [1], recovery-limit = ['10s']"))
-            .expect("it is ours");
-        let line = "hunt --adapter=mine.toml --jobs=2 --seed=1 --explain-budget=0s --world=real --time-limit=7s --budget=25s --cpu-budget=1h";
-        expect(&dir, code, line, "only its repetition alone counts");
-    }
 }
 
 fn a_cluster_that_stays_down() {

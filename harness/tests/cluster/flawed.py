@@ -6,6 +6,7 @@ import json
 import os
 import socket
 import sys
+import time
 from typing import Any, TextIO
 
 Object = dict[str, Any]
@@ -22,6 +23,10 @@ def serve(ip: str, port: str, data: str, switch: str) -> None:
             registers = {}
         if switch == "stalls-once" and is_restarted and is_first_of_all_runs():
             switch = "stays-down"
+        if switch == "never-starts" or (switch == "panics" and is_restarted):
+            sys.exit("the segment has vanished")
+        if switch == "waits-for-a-core" and is_restarted:
+            start_slowly()
         server = socket.create_server((ip, int(port)))
         while True:
             with server.accept()[0] as client:
@@ -31,6 +36,17 @@ def serve(ip: str, port: str, data: str, switch: str) -> None:
                     client.sendall(json.dumps(reply).encode() + b"\n")
                 except (OSError, ValueError):
                     pass
+
+
+def start_slowly() -> None:
+    """Takes five seconds, in which two processes compete for one core."""
+    end = time.monotonic() + 5
+    os.sched_setaffinity(0, [min(os.sched_getaffinity(0))])
+    is_child = os.fork() == 0
+    while time.monotonic() < end:
+        pass
+    if is_child:
+        os._exit(0)
 
 
 def is_first_of_all_runs() -> bool:

@@ -45,6 +45,7 @@ mod machine;
 mod manual;
 mod named_faults;
 mod nights;
+mod one_judge;
 mod own_faults;
 mod program_name;
 mod project;
@@ -94,6 +95,7 @@ fn tests() -> Vec<test_runner::Test> {
         bugs::tests(),
         published_bugs::tests(),
         nights::tests(),
+        one_judge::tests(),
         interrupted::tests(),
         ended::tests(),
         held::tests(),

@@ -93,16 +93,17 @@ fn size(path: &Path) -> u64 {
 fn a_failure_outlasts_later_nights() {
     let dir = TestFolder::new();
     fs::write(dir.path().join("small.toml"), SUITE).expect("the folder is ours");
-    let (failed, page) = night(&dir, 1, "suite small.toml --jobs=1 --bug=scan-cut");
+    let (failed, page) =
+        night(&dir, 1, "suite small.toml --jobs=1 --bug=scan-cut --explain-budget=0s");
     let runs = &json(&failed.join("record.json"))["runs"];
-    assert!(page.contains("### New failures (1)\n\n#### invalid: set none"), "{page}");
+    assert!(page.contains("| new | **Lost write"), "{page}");
     assert!(page.contains(runs[1]["command"].as_str().expect("a command")), "{page}");
 
     // A run is started only if 12 s are left behind its time limit.
     let (next, page) = night(&dir, 0, "suite small.toml --jobs=1 --budget=16s");
     let first = &json(&next.join("record.json"))["runs"][0];
     assert_eq!((&first["case"], &first["seed"]), (&runs[1]["case"], &runs[1]["seed"]));
-    assert!(page.contains("and valid now (1)\n\n- set none"), "{page}");
+    assert!(page.contains("| gone | **Lost write"), "{page}");
 
     dir.expect_run(0, &["site"]);
     let exported = histories(&dir, "site/index.html");
@@ -110,7 +111,7 @@ fn a_failure_outlasts_later_nights() {
     dir.expect_run(1, &["check", &exported[0].with_file_name("").to_string_lossy()]);
     assert!(!exported[0].with_file_name("nodes/n1/data").exists());
     let site = dir.path().join("site");
-    assert!(text(&site.join("index.html")).contains("invalid: set none"));
+    assert!(text(&site.join("index.html")).contains("Lost write"));
 
     fs::write(site.join("CNAME"), "").expect("the folder is ours");
     let limit = size(&site) - 1;
@@ -183,14 +184,14 @@ fn a_search_tries_earlier_findings_again() {
     let hunt =
         "hunt --adapter=store.toml --world=real --side-by-side=1 --time-limit=7s --budget=23s";
     let (first, page) = night(&dir, 1, &format!("{hunt} --seed=1 --bug=cas-zero-unchecked"));
-    assert!(page.contains("### New findings"), "{page}");
+    assert!(page.contains("| new |"), "{page}");
     let before = json(&first.join("hunt.json"));
     let mut findings = before["findings"].as_array().expect("a list").iter();
     let seed = &findings.find(|finding| finding["folder"].is_string()).expect("a real run")["seed"];
 
     night(&dir, 2, "hunt --adapter=store.toml --from-latest --budget=1s");
     let (repaired, page) = night(&dir, 0, &format!("{hunt} --from-latest"));
-    assert!(page.contains("### Found by the search before, and not seen now"), "{page}");
+    assert!(page.contains("| gone |"), "{page}");
     let mut runs = fs::read_dir(repaired.join("runs")).expect("it has runs").flatten();
     assert!(runs.any(|run| run.path().to_string_lossy().ends_with(&format!("-{seed}"))));
     let after = json(&repaired.join("hunt.json"));

@@ -55,7 +55,11 @@ step = [{ at = "500ms", for = "1s", fault = "partition", variant = "one, both" }
 
 /// The names in the folder of a command, which has a folder for each run that it keeps.
 fn kept(run: &RunFolder, command: &str) -> Vec<String> {
-    let folder = if command == "shrink" { "shrink/candidates" } else { command };
+    let folder = match command {
+        "shrink" => "shrink/candidates",
+        "crash-points" => "crash-points/runs",
+        other => other,
+    };
     let entries = fs::read_dir(format!("{}/{folder}", run.path())).expect("runs are kept");
     let mut names: Vec<String> =
         entries.flatten().map(|entry| entry.file_name().display().to_string()).collect();

@@ -7,9 +7,6 @@ use crate::words;
 
 /// Most violated assertions that the summary names, and most programs that an explanation names.
 const NAMED_MAX: usize = 5;
-/// The beginnings of the sentences for a run without an evaluation.
-const DECLARED: &str = "The programs declared";
-const UNRECORDED: &str = "No assertion was recorded";
 const BUFFERED: &str = "a program that does not flush each line, as with the C++ SDK 0.4, loses its \
     violations";
 
@@ -60,12 +57,17 @@ impl Assertions {
         let unfinished = || format!("a file in {NAME}/ ends within a line: {BUFFERED}");
         let warning = self.empty_files().or_else(|| (self.torn > 0).then(unfinished));
         let declared = words::counted(self.all.len() as u64, "assertion");
-        let declared = format!("{DECLARED} {declared} and evaluated none");
+        let declared = format!("The programs declared {declared} and evaluated none");
         match (self.all.is_empty(), warning) {
-            (true, warning) => Some(format!("{UNRECORDED}, and {}", warning?)),
+            (true, warning) => Some(format!("No assertion was recorded, and {}", warning?)),
             (false, Some(warning)) => Some(format!("{declared}, and {warning}")),
             (false, None) => Some(declared),
         }
+    }
+
+    /// That sentence, if violations may have been lost.
+    pub(crate) fn warning(&self) -> Option<String> {
+        self.unevaluated().filter(|_| !self.empty.is_empty() || self.torn > 0)
     }
 
     /// A warning, and no reason for an unknown verdict: a program that evaluates nothing, or is killed
@@ -82,13 +84,6 @@ impl Assertions {
     fn has_evaluations(&self) -> bool {
         self.iter().any(|assertion| assertion.is_evaluated)
     }
-}
-
-/// The warning about lost violations with which the summary of a run without an evaluation may end.
-pub(crate) fn warning_in(summary: &str) -> Option<&str> {
-    let sentences = summary.strip_suffix('.').filter(|sentences| sentences.ends_with(BUFFERED))?;
-    let start = sentences.rfind(DECLARED).max(sentences.rfind(UNRECORDED))?;
-    Some(&sentences[start..])
 }
 
 fn anomaly(assertion: &Assertion, violation: &Violation) -> Anomaly {

@@ -14,8 +14,6 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) use check::warning_in;
-
 /// The name of the check, and of the folder in a run.
 pub const NAME: &str = "assertions";
 

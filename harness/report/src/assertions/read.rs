@@ -55,6 +55,12 @@ enum AssertType {
 impl Assertions {
     /// Reads the assertions of the run in this folder; none if no program wrote any.
     pub fn read(run: &Path) -> Assertions {
+        Assertions::read_files(run, &|_| true)
+    }
+
+    /// The same for the files with the wanted names, such as `n1-command-7.jsonl`.
+    #[doc(hidden)]
+    pub fn read_files(run: &Path, is_wanted: &dyn Fn(&str) -> bool) -> Assertions {
         let mut assertions = Assertions::default();
         let folder = run.join(NAME);
         let paths = files(&folder).unwrap_or_else(|error| {
@@ -67,7 +73,9 @@ impl Assertions {
         for path in paths {
             let name = path.strip_prefix(&folder).unwrap_or(&path).to_string_lossy();
             let name = one_line(&name);
-            if let Err(error) = assertions.read_file(&path, &name, &mut left) {
+            if is_wanted(&name)
+                && let Err(error) = assertions.read_file(&path, &name, &mut left)
+            {
                 assertions.unread.get_or_insert(format!("{NAME}/{name}: {error}"));
             }
         }

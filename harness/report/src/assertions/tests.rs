@@ -94,9 +94,9 @@ fn the_terminal_warns_of_an_empty_file() {
     let facts = fixtures::facts();
     let checks = vec![fixtures::valid_check()];
     let events = fixtures::steady();
-    let results =
-        analysis::analyze_with_logs(Some(folder.path()), &run, &facts, &events, &[], checks);
-    let shown = terminal::summary(&run, &facts, &results, "report.html", Colour::Never);
+    let recording = crate::figures::Recording::new(&run, &facts, &events, &[]);
+    let judged = analysis::judge(Some(folder.path()), recording, checks);
+    let shown = terminal::summary_of(&judged, "report.html", Colour::Never);
     let warning = "warning     No assertion was recorded, and assertions/n1-1.jsonl is empty";
     assert!(shown.contains(warning), "{shown}");
 }

@@ -56,6 +56,12 @@ impl Found {
         again.as_ref() == Some(&self.violation)
     }
 
+    /// The content of the file that [`Found::write`] writes.
+    #[doc(hidden)]
+    pub fn plan_text(&self) -> String {
+        self.plan.to_toml()
+    }
+
     /// Writes the plan to a file in this folder. Returns the command that repeats the run.
     pub fn write(&self, folder: &Path) -> Result<String, files::WriteError> {
         let (name, text) =

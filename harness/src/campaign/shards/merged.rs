@@ -4,16 +4,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use maud::{Markup, html};
-use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use report::exit_code::Tally;
-use report::words;
 use serde::{Deserialize, Serialize};
 
 use super::ShardRecord;
 use crate::campaign::file_tree::{copy_file, create_folder, entries, is_below};
 use crate::campaign::folder::RUNS;
-use crate::campaign::job_summary::JobSummary;
 
 /// A copy of [`Merged`] in a merged night, which is quicker to read than its record.
 pub(crate) const MERGED: &str = "merged.json";
@@ -91,43 +87,4 @@ pub(crate) struct MergedNight {
     pub(crate) headline: Option<String>,
     /// The other lines.
     pub(crate) text: String,
-}
-
-impl Merged {
-    /// The part of a page about the shards.
-    pub(crate) fn section(&self) -> Markup {
-        let longest = self.shards.iter().map(|shard| shard.seconds).fold(0.0, f64::max);
-        html! {
-            section #shards {
-                h2 { @if self.problems.is_empty() { "Shards" } @else { "This night is incomplete" } }
-                ul.plain { @for problem in &self.problems { li { "✕ " (problem) } } }
-                p {
-                    "Merged from " (words::counted(self.shards.len() as u64, "shard"))
-                    ". The longest took " (words::duration((longest * 1e9) as u64)) "."
-                }
-            }
-        }
-    }
-
-    pub(crate) fn add_to(&self, summary: &mut JobSummary) {
-        let problems: Vec<&str> = self.problems.iter().map(String::as_str).collect();
-        summary.list("This night is incomplete", &problems);
-    }
-
-    /// A test that fails for each problem, or one that passes.
-    pub(crate) fn test_suite(&self) -> TestSuite {
-        let mut suite = TestSuite::new("shards");
-        for problem in &self.problems {
-            let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
-            status.set_message(problem.as_str());
-            suite.add_test_case(TestCase::new(problem.as_str(), status));
-        }
-        if self.problems.is_empty() {
-            suite.add_test_case(TestCase::new(
-                "every shard has finished once",
-                TestCaseStatus::success(),
-            ));
-        }
-        suite
-    }
 }

@@ -9,7 +9,6 @@
 //! that was stopped continues when its command is run again.
 
 mod merged;
-pub(crate) mod privileges;
 mod record;
 pub(crate) mod round;
 

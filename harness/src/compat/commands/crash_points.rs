@@ -6,8 +6,8 @@ use std::time::Duration;
 use clap::Args;
 
 use crate::campaign::child_runs::ChildRuns;
-use crate::explain::crash_points::{self as explain, CrashPointsSpec};
-pub use crate::explain::crash_points::{CrashKind, Crashing};
+use crate::crash_points::CrashPointsSpec;
+pub use crate::crash_points::{CrashKind, Crashing};
 use crate::explain::rerun::RerunOptions;
 use crate::usage::duration;
 
@@ -39,8 +39,10 @@ pub fn crash_points(args: &CrashPointsArgs) -> anyhow::Result<i32> {
         budget: args.budget,
         findings: args.findings,
         rerun: RerunOptions::default(),
+        accepted: Default::default(),
+        waivers: Default::default(),
     };
-    let crashed = explain::crash_points(&ChildRuns::prepare()?, &spec)?;
+    let crashed = crate::crash_points::crash_points(&ChildRuns::prepare()?, &spec)?;
     platform::output::result(&crashed.summary);
     Ok(crashed.tally.exit_code())
 }

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use clap::Args;
 use record::program;
+use report::exit_code::Exit;
 use report::files::WriteError;
+use report::numbers::RecoveryOutcome;
 use report::recorded_run::{self, ReadRunError};
 
 use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::outcome::{Faults, Outcome};
 use crate::explain::Progress;
 use crate::explain::shrink::{self as explain, ShrinkSpec};
 use crate::scenario::{self, Scenario, ScenarioError};
@@ -64,10 +65,9 @@ pub fn shrink(args: &ShrinkArgs) -> Result<i32, ShrinkError> {
     // These faults have errors of their own here.
     recorded_run::info(&args.run)?;
     Scenario::read(&args.run.join(scenario::FILE))?;
-    if matches!(
-        Outcome::from_results(&recorded_run::results(&args.run)?, Faults::Optional),
-        Outcome::Valid | Outcome::Undecided(_)
-    ) {
+    let results = recorded_run::results(&args.run)?;
+    if results.exit() != Exit::Invalid && results.recovery.outcome != RecoveryOutcome::NotRecovered
+    {
         return Err(ShrinkError::NotInvalid(args.run.clone()));
     }
     let spec = ShrinkSpec {

@@ -20,11 +20,10 @@ use self::differences::{RunOutcome, differences};
 use super::rerun::{self, RerunOptions};
 use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::evidence;
-use crate::campaign::outcome::Faults;
 use crate::campaign::pool::{Pool, Request, cancel_signal};
+use crate::failure::Faults;
 use crate::findings::groups;
 use crate::findings::oracle::{Answer, Oracle};
-
 use crate::run::records::recorded_images;
 use crate::run::sealed_world::repetition::{self, Maker};
 
@@ -105,7 +104,7 @@ pub(crate) fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> any
             },
         );
         show(&format!("{}\nreport         {}\n", lines.join("\n"), report(folder)));
-        tally.add(run.outcome(Faults::Required).exit());
+        tally.add(run.verdict());
         let answer = oracle.ask(&run.evidence());
         if let Answer::Other(failure) = &answer {
             show(&format!("other failure  {failure}\n"));

@@ -13,7 +13,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-
 use record::program;
 use report::files;
 use report::recorded_run::{self, RecordedRun};
@@ -21,11 +20,10 @@ use report::trace::{self, Trace};
 use sealed::events::{Observed, PACKETS};
 
 use self::panels::WithoutLast;
-
 use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::folder::FolderLock;
-use crate::campaign::outcome::{Faults, Outcome};
 use crate::campaign::pool::{ChildRun, Pool, Request};
+use crate::failure::Faults;
 use crate::run::RunSpec;
 use crate::run::sealed_world::{self, Observation};
 use crate::scenario::triggered_at;
@@ -85,7 +83,7 @@ pub(crate) fn gather(
         }
         fs::rename(same.join(PACKETS), folder.join(PACKETS)).context("keep the packets")?;
         let without = replays.get(1).and_then(|replay| {
-            let outcome: Outcome = replay.outcome(Faults::Optional);
+            let outcome = replay.evidence_of_history(Faults::Optional);
             let (_, observed) = records(replay).ok()?;
             Some(WithoutLast { outcome: outcome.to_string(), observed })
         });

@@ -30,7 +30,6 @@ use clap::Args;
 use platform::output;
 use report::exit_code::Tally;
 use report::recorded_run::{self, RecordedRun};
-
 use report::trace::{Contrast, Trace};
 use report::{files, node_log, words};
 use serde::{Deserialize, Serialize};
@@ -39,7 +38,6 @@ use self::bisect::Bounds;
 use self::futures::Futures;
 use super::Progress;
 use super::rerun::{self, Rerun, RerunOptions};
-
 use super::trace::{self, Moment, NO_RETURN};
 use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::folder::FolderLock;
@@ -207,7 +205,10 @@ fn run_to_explain(
     let request = Request::with_scenario(&rerun.spec, String::new(), &out)?;
     let Some(again) = Pool::new(runs, 1).one((), request)? else { return Ok(None) };
     let folder = again.judged_folder()?.to_owned();
-    progress.note(&format!("with this adapter the run is {}", again.outcome(Faults::Required)));
+    progress.note(&format!(
+        "with this adapter the run is {}",
+        again.evidence_of_history(Faults::Required)
+    ));
     Ok(Some(folder))
 }
 

@@ -29,10 +29,10 @@ use tokio::runtime::Handle;
 pub use self::control::ClusterControl;
 pub(crate) use self::services::{REPORT_INTERVAL, WAITING};
 use super::first_change::demote_and_promote;
+use crate::failure::Failure;
 use crate::run::logs::expected_errors::ExpectedErrors;
 use crate::run::prepare::upgrade::{NodeProgram, NodePrograms, Upgrade};
-
-use crate::failure::Failure;
+use crate::run::process::overtime;
 use crate::run::watchers::log_watch::QuietParts;
 
 /// Time for a node to exit by itself at the end of a run.
@@ -333,7 +333,7 @@ impl Cluster {
                 initialized = self.system.initialize(&self.addresses()).await;
             }
             if let Err(reason) = &initialized {
-                if began.elapsed() > limit {
+                if overtime::is_over(began, limit) {
                     let logs = self.root.display().to_string();
                     return Err(ClusterError::NotReady { limit, detail: reason.clone(), logs });
                 }
@@ -345,12 +345,12 @@ impl Cluster {
             let has_leader = statuses.values().any(|status| status.leads);
             let all_answer = answering == self.served.len();
             if all_answer && !formed {
-                self.form(limit.saturating_sub(began.elapsed())).await?;
+                self.form(limit.checked_sub(began.elapsed()).unwrap_or(limit)).await?;
                 formed = true;
             } else if all_answer && has_leader && self.are_ready().await {
                 return self.await_setup().await;
             }
-            if began.elapsed() > limit {
+            if overtime::is_over(began, limit) {
                 let mut detail = format!(
                     "{answering} of {} answer, {}",
                     workloads::plural::counted(self.served.len() as u64, "node"),
@@ -368,7 +368,7 @@ impl Cluster {
 
     async fn form(&self, limit: Duration) -> Result<(), ClusterError> {
         let nodes = self.addresses();
-        match tokio::time::timeout(limit, self.system.form(&nodes)).await {
+        match overtime::timeout(limit, self.system.form(&nodes)).await {
             Ok(formed) => formed.map_err(|reason| ClusterError::NotFormed { reason }),
             Err(_) => Err(ClusterError::NotFormed {
                 reason: format!(

@@ -35,6 +35,7 @@ use crate::run::load::sources;
 use crate::run::logs::crashes;
 use crate::run::nodes::cluster::{Cluster, ClusterControl};
 use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::process::overtime;
 use crate::run::process::progress::ProgressPrinter;
 use crate::run::process::stop::Stop;
 use crate::run::records::run_folder::RunFolder;
@@ -272,6 +273,19 @@ pub(in crate::run) async fn record(
     {
         facts.harness_failures.push(output::chain(&error));
     }
+    if facts.harness_failures.is_empty() {
+        let healed = began + facts.final_heal.map_or(healed, Duration::from_nanos);
+        let waited = recovery::allow_more_time(
+            system.as_ref(),
+            cluster,
+            &mut dispatcher,
+            options,
+            healed,
+            &dispatched.faults,
+            &mut recovery,
+        );
+        facts.harness_failures.extend(waited.await.err().map(|error| output::chain(&error)));
+    }
     if let Some(episodes) = &episodes {
         episodes.name_episode(&mut recovery);
     }
@@ -287,9 +301,8 @@ pub(in crate::run) async fn record(
             // Test commands are not repeated, and may wait for minutes.
             recovery if description.has_own_load() => match recovery.filter(|_| !facts.interrupted)
             {
-                Some(_) => until_stopped(system.as_ref(), &mut stop, dispatcher.run_final())
-                    .await
-                    .map(|()| Vec::new()),
+                // A final check may be waiting for the recovery, so a stop lets it finish.
+                Some(_) => dispatcher.run_final().await.map(|()| Vec::new()),
                 None => Ok(Vec::new()),
             },
             Some(_) => {
@@ -347,7 +360,14 @@ pub(in crate::run) async fn record(
         Ok(quiet) => cluster.allow_errors_outside(&quiet),
         Err(error) => facts.harness_failures.push(format!("record the times of logs: {error}")),
     }
-    let load = load_record(&dispatcher, options, cluster, &sequence, began);
+    let mut load = load_record(&dispatcher, options, cluster, &sequence, began);
+    // The history may show that any recovery was late, and a busy machine may have caused that too.
+    let heals =
+        dispatched.faults.iter().filter_map(|fault| fault.healed_time).chain(facts.final_heal);
+    let limits = heals.map(|heal| {
+        overtime::allowed(began + Duration::from_nanos(heal), options.recovery_limit())
+    });
+    load.recovery_limit = limits.fold(recovery.limit, Duration::max).as_nanos() as u64;
     if let Err(error) = load.write(&run_folder.path()) {
         facts.harness_failures.push(output::chain(&error));
     }
@@ -427,7 +447,6 @@ fn load_record(
     let interventions = cluster.interventions.lock();
     load.interventions = interventions.iter().map(|time| nanoseconds(*time - began)).collect();
     load.needs_operator = options.description().has_after_heal();
-    load.recovery_limit = nanoseconds(options.recovery_limit());
     load
 }
 

@@ -14,7 +14,6 @@ use record::program;
 use report::exit_code::Tally;
 
 use crate::run::World;
-
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::sealed_world;
 use crate::run::{ChosenPlatform, Finished};
@@ -26,6 +25,7 @@ pub(crate) fn run(options: ResolvedRun) -> anyhow::Result<Option<Finished>> {
         return sealed_world::run(&options);
     }
     let chosen = enter_platform(&options)?;
+    super::overtime::measure();
     log_to_stderr();
     Ok(runtime()?.block_on(crate::run::make(options, chosen))?)
 }

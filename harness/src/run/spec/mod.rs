@@ -127,6 +127,9 @@ pub struct RunSpec {
     /// End the load at this time, without changing anything before it
     #[arg(long, hide = true, value_parser = crate::usage::duration)]
     pub(crate) stop_at: Option<Duration>,
+    /// The recovery limit of a cluster that has no leader at --recovery-limit
+    #[arg(long, hide = true, value_parser = crate::usage::duration)]
+    pub(crate) election_limit: Option<Duration>,
     /// End with a fault of all nodes, which shows damage that memory has hidden
     #[arg(long, value_enum, default_value_t)]
     pub ending: Ending,

@@ -130,6 +130,7 @@ options! {
     "paced" paced: pub(crate) fn paced(bool);
     "spares" spares: pub(crate) fn spares(SpareClients);
     "stop-at" stop_at: pub(crate) fn stop_at(Duration);
+    "election-limit" election_limit: pub(crate) fn election_limit(Duration);
     "full-log" full_log: pub(crate) fn full_log(bool);
     "leak-clock" leak_clock: pub(crate) fn leak_clock(bool);
     "branch" branch: pub(crate) fn branch([u64; 2]);

@@ -16,10 +16,10 @@ use super::searches::{self, Wanted};
 use crate::campaign::evidence;
 use crate::campaign::pool::cores;
 use crate::failure::{Evidence, Needs, Signature};
+use crate::night::bug_report;
+use crate::night::finding::Finding;
+use crate::night::occurrences::Occurrence;
 use crate::search::archive::StoredSearch;
-use crate::search::bug_report;
-use crate::search::finding::Finding;
-use crate::search::occurrences::Occurrence;
 use crate::search::steering::HARSH_DISKS;
 use crate::usage::{BadUsage, unknown};
 
@@ -130,6 +130,7 @@ impl Exam {
             runs.extend(finding.runs().into_iter().filter_map(|folder| {
                 let run = evidence::of_run(&root.join(folder)).ok()?;
                 Some(Occurrence {
+                    case: None,
                     own: run.failures.clone(),
                     run,
                     times: 1,
@@ -153,8 +154,9 @@ impl Exam {
 
     fn mark(&self, Wanted { name, seed, .. }: &Wanted, search: &StoredSearch) -> Marks<'_> {
         let mut marks = Marks { seed: *seed, hits: Vec::new(), others: Vec::new() };
-        for (number, finding) in
-            (1..).zip(&search.state.findings.0).filter(|(_, finding)| finding.accepted.is_none())
+        for (number, finding) in (1..)
+            .zip(&search.state.judge.findings.0)
+            .filter(|(_, finding)| finding.accepted.is_none())
         {
             let mut hits = self.hits(finding, &search.night.path);
             let similar =

@@ -10,7 +10,7 @@ use anyhow::Context;
 use planted_bugs::benchmark::WOULD_ACT;
 use serde::{Deserialize, Serialize};
 
-use crate::search::trial::Trial;
+use crate::night::trial::Trial;
 
 const FILE: &str = "observed-bugs.jsonl";
 

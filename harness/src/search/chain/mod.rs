@@ -23,7 +23,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rand::RngExt;
-
 use rand_chacha::ChaCha8Rng;
 
 use self::episode::{Cluster, Episode, MOMENT, millis, step};
@@ -31,10 +30,9 @@ use self::faults::{Choice, Menu};
 use super::sites::{Cause, Opening, Site, Sites, Timing, Window};
 use super::space::Space;
 use super::switches::Chooser;
-use super::trial::Trial;
+use crate::night::trial::Trial;
 use crate::run::prepare::resolved::ENDING_LEAD;
 use crate::run::spec::Ending;
-
 use crate::scenario::Step;
 
 /// Time before the first episode, in which the workloads write something that can be lost.

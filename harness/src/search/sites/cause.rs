@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::night::trial::Trial;
 use crate::run::combined;
 use crate::scenario::Step;
 use crate::search::chain::faults::OUTAGES;
-use crate::search::trial::Trial;
 
 /// The kinds of fault that are commands of an operator.
 pub(super) const COMMANDS: [&str; 4] = ["transfer", "snapshot", "membership", "command"];

@@ -4,19 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use platform::NodeId;
-
 use report::results::RoleSample;
 use sealed::events::{self, Call, Event, Kind, Observed};
 
 use super::cause::{COMMANDS, SHORT};
 use super::{Cause, SITES_MAX, Site, Sites, Timing, key};
-
+use crate::night::trial::Trial;
 use crate::run::combined;
 use crate::run::prepare::resolved::ENDING_LEAD;
 use crate::scenario::{BegunStep, Step};
 use crate::search::behaviour::WOULD_ACT;
 use crate::search::function_coverage::FunctionCoverage;
-use crate::search::trial::Trial;
 
 /// Most faults of a cause.
 const STEPS_MAX: usize = 3;

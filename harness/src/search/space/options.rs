@@ -1,15 +1,14 @@
 //! Gives a run values for the options and settings of a [`Space`].
 
 use rand::SeedableRng;
-
 use rand_chacha::ChaCha8Rng;
 
 use super::{FEW_NODES, Options, Space, TIME_LIMIT, applied};
 use crate::failure::Needs;
 use crate::findings::isolate::Baseline;
+use crate::night::trial::Trial;
 use crate::run::RunSpec;
 use crate::search::switches::{Chooser, Kind, Offer, Pairs, Switches};
-use crate::search::trial::Trial;
 use crate::usage::BadUsage;
 
 /// Most combinations of options and settings that are drawn until the description accepts one.

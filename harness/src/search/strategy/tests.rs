@@ -137,7 +137,7 @@ fn a_real_run_that_does_not_repeat_is_tried_in_sealed_worlds() {
         Trial::new(RunSpec::default().workload("bank").faults("reset,slow-disk,client-pause"));
     let mut findings = Findings::default();
     findings.add(Finding::default().with_trial(real.clone(), ""), 1.0);
-    findings.add_repetition(&real, 0, &[]);
+    findings.add_repetition(None, 0, &[]);
     let jobs: Vec<Job> = (0..100).map(|_| search.step(&mut corpus, &findings)).collect();
     assert!(jobs.iter().all(|job| has(job, "--world=sealed")));
     assert!(

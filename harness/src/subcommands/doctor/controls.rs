@@ -9,6 +9,7 @@
 //! A history that stays valid has two explanations, which the reads before and after tell apart: the
 //! state has survived, or the workload's promise allows its loss.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -70,6 +71,7 @@ pub(super) fn with_attempts(
     loop {
         let control = Control {
             workload: options.first().workload.name.to_owned(),
+            setting: String::new(),
             observed: observe(&options)?,
         };
         attempts += 1;
@@ -91,10 +93,13 @@ pub(super) fn observe(trial: &Trial) -> Observed {
 /// The error is the reason why nothing could be broken.
 fn attempt(trial: &Trial) -> Result<Observed, String> {
     let is_template = trial.description.has_own_load();
-    if is_template && templates::servers(trial).is_empty() {
+    if is_template && templates::sequence(trial).is_empty() {
         let sentence =
-            "has no control, because no test command runs apart from the servers".to_owned();
-        return Ok(Observed::OfTemplate { sentence });
+            "has no test commands; the assertions of its services are its evidence".to_owned();
+        return Ok(Observed::OfTemplate { sentence, idle: BTreeMap::new() });
+    }
+    if is_template && templates::servers(trial).is_empty() {
+        return Ok(Observed::Missing);
     }
     let start_time = start(trial)?;
     if is_template {
@@ -123,7 +128,11 @@ fn attempt(trial: &Trial) -> Result<Observed, String> {
     let answered = trial.block_on(session.repeat_each_function());
     if let Some(success) = answered.iter().find(|success| needs_node(success, trial)) {
         let reason = format!("while all nodes were killed, {success}");
-        return Ok(Observed::Unnoticed { reason, hint: OUTAGE_HINT.to_owned() });
+        return Ok(Observed::Unnoticed {
+            reason,
+            hint: OUTAGE_HINT.to_owned(),
+            is_about_disks: false,
+        });
     }
     if !trial.description.keeps_data(trial.options.first().workload.name) {
         return Ok(Observed::OutageOnly { reason: "the description keeps no data".to_owned() });
@@ -245,6 +254,7 @@ fn explain(trial: &Trial, reads: Reads, stray: Option<String>) -> Observed {
     let unnoticed = |cause: &str, hint: &str| Observed::Unnoticed {
         reason: format!("all nodes lost their data folders, and the history was valid: {cause}"),
         hint: hint.to_owned(),
+        is_about_disks: hint == FOLDER_HINT && is_built_in,
     };
     let allowed = || Observed::OutageOnly {
         reason: "its guarantee allows what came after the loss, so it may miss lost writes"

@@ -11,6 +11,7 @@
 
 mod checklist;
 mod controls;
+mod machine;
 mod nodes;
 mod operations;
 mod operators;
@@ -34,7 +35,7 @@ use workloads::checker::Verdict;
 
 use self::checklist::{Checklist, Failure, Halted};
 use self::trial::Trial;
-use crate::campaign::controls::{Control, RESULTS, SPECS};
+use crate::campaign::controls::{Control, Observed, RESULTS, SPECS};
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::prepare::subject::{DEFAULT_SYSTEM, Subject};
 use crate::run::process::start;
@@ -104,7 +105,7 @@ pub(crate) fn run(args: &DoctorArgs) -> anyhow::Result<Tally> {
         return controls_of_search(folder);
     }
     if args.adapter.is_none() && args.system.is_none() {
-        output::result(&platform::doctor(&platform::probe()?));
+        output::result(&machine::table()?);
         return Ok(Tally::done());
     }
     let mut checklist = Checklist::default();
@@ -125,6 +126,10 @@ pub(crate) fn run(args: &DoctorArgs) -> anyhow::Result<Tally> {
     description.remarks().iter().for_each(|remark| checklist.note("file", remark));
     if description.translation().is_some() || description.has_own_load() {
         description.roles().iter().for_each(|role| checklist.note("role", role));
+    }
+    if !machine::check(&checklist, &description, &RunSpec::default().platform(args.platform))? {
+        output::result("\nnot tried: this machine cannot run the system\n");
+        return Ok(Verdict::Unknown.into());
     }
     let folder = match check_version(&mut checklist, &description, args.nodes) {
         Ok(()) => Some(try_clusters(args, &description, &mut checklist)?),
@@ -251,8 +256,14 @@ fn try_clusters(
 
         for options in working.into_iter().take_while(|_| !stop.requested()) {
             let control = controls::make(options, &chosen, &folder.join(CONTROLS), &stop)?;
-            // No other part depends on a control.
-            let _ = checklist.check(&format!("control {}", control.workload), || judge(&control));
+            let part = format!("control {}", control.workload);
+            if control.observed == Observed::Missing {
+                let hint = control.hint().unwrap_or_default();
+                checklist.absent(&part, &format!("suites and searches need it to pass; {hint}"));
+            } else {
+                // No other part depends on a control.
+                let _ = checklist.check(&part, || judge(&control));
+            }
         }
     } else if tried.is_ok() {
         checklist.untried("controls", "need nodes that the harness can kill");

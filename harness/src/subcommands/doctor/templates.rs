@@ -16,6 +16,7 @@ use systems::own_load::{FIRST, PlacedCommand, is_check};
 use super::checklist::{Checklist, Failure, Halted, TAIL_LINES};
 use super::trial::Trial;
 use crate::campaign::controls::Observed;
+use crate::night::test_commands::{Work, is_driver};
 use crate::run::logs::node_logs;
 
 /// An assertion must stay away so many times, because a driver may reach it only by chance.
@@ -48,7 +49,7 @@ fn name(command: &PlacedCommand) -> &str {
 }
 
 /// The sequence for the seed of a trial.
-fn sequence(trial: &Trial) -> Vec<PlacedCommand> {
+pub(super) fn sequence(trial: &Trial) -> Vec<PlacedCommand> {
     let all = trial.description.command_sequences(trial.options.first().workload.name);
     let position = trial.options.seed.wrapping_sub(1) as usize % all.len().max(1);
     all.into_iter().nth(position).unwrap_or_default()
@@ -101,6 +102,31 @@ impl Executor<'_> {
         Ok(execution)
     }
 
+    /// Runs a command, and repeats a driver whose `sometimes` assertions are all false. The scripts of a
+    /// node share one file, so only a command that runs alone shows which assertions are its own.
+    fn run_until_it_works(
+        &mut self,
+        command: &PlacedCommand,
+        work: &mut Work,
+    ) -> Result<Execution, String> {
+        let folder = self.trial.folder.path();
+        let files = [".", "-command-"].map(|rest| format!("{}{rest}", command.node));
+        let own =
+            || Assertions::read_files(&folder, &|file| files.iter().any(|it| file.starts_with(it)));
+        let may_repeat = is_driver(name(command)) && command.invocation.f != commands::SINGLETON;
+        let before = own();
+        let began = Instant::now();
+        let mut repetitions = 0;
+        loop {
+            let execution = self.run(command)?;
+            repetitions += 1;
+            work.add(name(command), &before, &own());
+            if !may_repeat || !work.is_idle() || repetitions >= repetitions_since(began) {
+                return Ok(execution);
+            }
+        }
+    }
+
     /// The way in which a command shows that the servers are down. `reached` are its assertions with them.
     fn notice(
         &mut self,
@@ -112,7 +138,7 @@ impl Executor<'_> {
         loop {
             let now = self.run(command)?;
             repetitions += 1;
-            let needed = if began.elapsed() < REPEATING { REPETITIONS } else { REPETITIONS_MIN };
+            let needed = repetitions_since(began);
             reached.retain(|assertion| !now.reached.contains(assertion));
             return Ok(match (now.violated.first(), reached.first()) {
                 _ if now.error.is_some() => Notice::By(format!("{} fails", name(command))),
@@ -123,6 +149,10 @@ impl Executor<'_> {
             });
         }
     }
+}
+
+fn repetitions_since(began: Instant) -> usize {
+    if began.elapsed() < REPEATING { REPETITIONS } else { REPETITIONS_MIN }
 }
 
 enum Notice {
@@ -173,14 +203,19 @@ pub(super) fn control(trial: &Trial) -> Result<Observed, String> {
     let mut executor = Executor::new(trial);
     let at_start = executor.assertions()?;
     let mut tried = Vec::new();
+    let mut work: BTreeMap<&str, Work> = BTreeMap::new();
     for command in &commands {
-        let mut execution = executor.run(command)?;
+        let mut execution =
+            executor.run_until_it_works(command, work.entry(name(command)).or_default())?;
         // These come without any command.
         for assertion in at_start.iter().filter(|assertion| assertion.times_true() > 0) {
             execution.reached.remove(assertion.name());
         }
         tried.push((command, execution));
     }
+    let reached = BTreeSet::from_iter(work.values().flat_map(|work| work.reached.iter().cloned()));
+    let idle = work.iter().filter(|(_, work)| work.is_idle());
+    let idle = idle.map(|(name, work)| ((*name).to_owned(), &work.missed - &reached)).collect();
     for &node in &servers {
         trial.control.excuse_end(node);
         trial.platform.process().kill(node).map_err(|error| output::chain(&error))?;
@@ -197,6 +232,7 @@ pub(super) fn control(trial: &Trial) -> Result<Observed, String> {
             Notice::By(sign) => {
                 return Ok(Observed::OfTemplate {
                     sentence: format!("{sign} without the servers"),
+                    idle,
                 });
             }
             Notice::None(now)
@@ -219,10 +255,12 @@ pub(super) fn control(trial: &Trial) -> Result<Observed, String> {
     Ok(match complaint.filter(|_| !has_checks) {
         Some(command) => Observed::OfTemplate {
             sentence: format!("{command} reaches the servers, but exits with 0 without them, so only crashes and health checks are known to count"),
+            idle,
         },
         None => Observed::Unnoticed {
             reason: "while all servers were killed, every command exited with 0, and no assertion changed".to_owned(),
             hint: CONTROL_HINT.to_owned(),
+            is_about_disks: false,
         },
     })
 }

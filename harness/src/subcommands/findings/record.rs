@@ -1,14 +1,13 @@
 //! The record of a `findings` command: `findings.json` has the outcome of each row.
 
 use report::exit_code::{Exit, Tally};
-
 use serde::Serialize;
 use workloads::checker::{Anomaly, Check, Verdict};
 
 use super::table::{Expected, Row};
 use crate::campaign::jobs::EndedJob;
-use crate::campaign::outcome::{Faults, Outcome};
 use crate::campaign::run_record::RunRecord;
+use crate::failure::Faults;
 
 /// Version of `findings.json`.
 const FORMAT: u32 = 1;
@@ -40,7 +39,7 @@ pub(super) struct RowRecord {
     pub(super) runs: Vec<RunRecord>,
     /// The outcome of each run.
     #[serde(skip)]
-    pub(super) outcomes: Vec<Outcome>,
+    pub(super) outcomes: Vec<Exit>,
     /// The violation that was found.
     pub(super) shown: Option<Violation>,
 }
@@ -113,7 +112,7 @@ impl RowRecord {
             .results
             .as_ref()
             .and_then(|results| shown(&self.row, &results.checks, self.runs.len()));
-        self.outcomes.push(run.outcome(Faults::Required));
+        self.outcomes.push(run.evidence_of_history(Faults::Required).exit());
         self.runs.push(record);
         self.shown = self.shown.take().or(shown);
         self.status = status(self.row.expected, &self.outcomes, self.shown.is_some());
@@ -121,13 +120,13 @@ impl RowRecord {
 
     /// Counts the runs that ended as expected: `invalid in 2 of 4 runs, 1 undecided`.
     pub(super) fn rate(&self) -> String {
-        let count = |is_counted: fn(&Outcome) -> bool| {
+        let count = |is_counted: fn(&Exit) -> bool| {
             self.outcomes.iter().filter(|&outcome| is_counted(outcome)).count()
         };
         let hits = match self.row.expected {
-            Expected::Valid => format!("valid in {}", count(|outcome| *outcome == Outcome::Valid)),
+            Expected::Valid => format!("valid in {}", count(|outcome| *outcome == Exit::Valid)),
             Expected::Invalid => {
-                format!("invalid in {}", count(|outcome| matches!(outcome, Outcome::Invalid(_))))
+                format!("invalid in {}", count(|outcome| matches!(outcome, Exit::Invalid)))
             }
         };
         let runs = workloads::plural::counted(self.runs.len() as u64, "run");
@@ -138,14 +137,13 @@ impl RowRecord {
     }
 }
 
-fn is_undecided(outcome: &Outcome) -> bool {
-    matches!(outcome, Outcome::Undecided(_))
+fn is_undecided(outcome: &Exit) -> bool {
+    matches!(outcome, Exit::Unknown)
 }
 
 /// The status of a row after these runs. `is_shown` tells whether one had the expected violation.
-fn status(expected: Expected, outcomes: &[Outcome], is_shown: bool) -> Status {
-    let has_failed =
-        |outcome: &Outcome| matches!(outcome, Outcome::Invalid(_) | Outcome::NotRecovered);
+fn status(expected: Expected, outcomes: &[Exit], is_shown: bool) -> Status {
+    let has_failed = |outcome: &Exit| matches!(outcome, Exit::Invalid | Exit::NotRecovered);
     match expected {
         Expected::Invalid if is_shown => Status::AsExpected,
         _ if outcomes.iter().all(is_undecided) => Status::Undecided,
@@ -194,15 +192,15 @@ mod tests {
 
     #[test]
     fn an_undecided_run_neither_confirms_nor_contradicts_a_row() {
-        let undecided = || Outcome::Undecided(crate::campaign::outcome::Reason::Stopped);
-        let control = |outcomes: &[Outcome]| status(Expected::Valid, outcomes, false);
-        assert_eq!(control(&[Outcome::Valid]), Status::AsExpected);
-        assert_eq!(control(&[Outcome::Valid, undecided()]), Status::Undecided);
-        assert_eq!(control(&[Outcome::NotRecovered, undecided()]), Status::NotAsExpected);
-        let invalid = Outcome::Invalid(Vec::new());
+        let undecided = || Exit::Unknown;
+        let control = |outcomes: &[Exit]| status(Expected::Valid, outcomes, false);
+        assert_eq!(control(&[Exit::Valid]), Status::AsExpected);
+        assert_eq!(control(&[Exit::Valid, undecided()]), Status::Undecided);
+        assert_eq!(control(&[Exit::NotRecovered, undecided()]), Status::NotAsExpected);
+        let invalid = Exit::Invalid;
         assert_eq!(status(Expected::Invalid, &[undecided(), invalid], true), Status::AsExpected);
         assert_eq!(status(Expected::Invalid, &[undecided()], false), Status::Undecided);
-        assert_eq!(status(Expected::Invalid, &[Outcome::Valid], false), Status::NotAsExpected);
+        assert_eq!(status(Expected::Invalid, &[Exit::Valid], false), Status::NotAsExpected);
     }
 
     #[test]

@@ -11,16 +11,15 @@ use systems::seed::stream;
 
 use super::measure::{Cell, Effect};
 use super::page;
-use crate::campaign::jobs::{EndedJob, Job, Limits, execute};
-use crate::run::RunSpec;
-use crate::run::process::relative_paths;
-
 use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::folder::{INDEX, Nights, now};
-use crate::campaign::outcome::{Faults, Outcome};
+use crate::campaign::jobs::{EndedJob, Job, Limits, execute};
 use crate::campaign::seeds::SEEDS;
+use crate::failure::Faults;
+use crate::run::RunSpec;
 use crate::run::prepare::fit::refusal;
 use crate::run::prepare::subject::Subject;
+use crate::run::process::relative_paths;
 use crate::usage::BadUsage;
 
 /// Version of `partial.json`.
@@ -168,8 +167,8 @@ fn effect(
 ) -> Result<Effect, String> {
     let Some(folder) = &run.folder else { return Err(run.summary.clone()) };
     // A partition under which no operation succeeds is a result here.
-    let outcome = child.outcome(Faults::Optional);
-    if matches!(outcome, Outcome::Undecided(_) | Outcome::NotRecovered) {
+    let outcome = child.evidence_of_history(Faults::Optional);
+    if matches!(outcome.exit(), Exit::Unknown | Exit::NotRecovered) {
         return Err(outcome.to_string());
     }
     let effect = Effect::read(root, folder, run.exit_code).map_err(|error| error.to_string())?;

@@ -12,7 +12,6 @@ use nemesis::record::{FaultRecord, replace_or_push};
 use nemesis::sequence::Sequence;
 use report::figures::{LoadRecord, Shortfall, shortfall};
 use systems::Completion;
-
 use workloads::generator::Invocation;
 use workloads::history::{Event, EventKind, Process};
 
@@ -249,7 +248,7 @@ impl Dispatcher {
             else {
                 return Ok(Proved { gaps: Vec::new(), took });
             };
-            if took >= limit || self.stop.requested() {
+            if took >= limit {
                 let Shortfall { error, sentence, .. } = shortfall;
                 let gap = Failure::unrecovered(None, "level", error.as_deref(), sentence);
                 return Ok(Proved { gaps: vec![gap], took });

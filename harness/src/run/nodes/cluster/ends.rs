@@ -29,7 +29,7 @@ impl Cluster {
         let doubts = description.doubtful_ends(&finished.collect()).await;
         (!doubts.is_empty()).then(|| Check {
             reason: Some(doubts.join("; ")),
-            ..Check::new("ends", Verdict::Unknown, "a server may be gone".to_owned())
+            ..Check::new(crate::failure::ENDS, Verdict::Unknown, "a server may be gone".to_owned())
         })
     }
 }

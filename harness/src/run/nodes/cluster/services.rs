@@ -11,6 +11,7 @@ use tokio::time::{Duration, sleep, timeout};
 
 use super::{Cluster, ClusterError};
 use crate::run::logs::node_logs::tail;
+use crate::run::process::overtime;
 
 /// Pause between two health checks of a starting node, and between two looks for nodes that have ended.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -122,7 +123,7 @@ impl Cluster {
             "no program has reported `antithesis_setup`\nhint: {SETUP_HINT}, or give it a longer `tests.setup-timeout`"
         );
         let late = ClusterError::NotReady { limit, detail, logs: self.root.display().to_string() };
-        timeout(limit, self.watch_start(reported)).await.unwrap_or(Err(late))
+        overtime::timeout(limit, self.watch_start(reported)).await.unwrap_or(Err(late))
     }
 
     /// Handles the nodes that end during a part of the start, and says what a slow start waits for.
@@ -268,7 +269,7 @@ impl Cluster {
                 sleep(CHECK_INTERVAL / 2).await;
             }
         };
-        let completed = timeout(service.start_timeout, complete).await;
+        let completed = overtime::timeout(service.start_timeout, complete).await;
         self.starting.lock().remove(&node);
         completed.map_err(|_| {
             let lines = tail(&self.log(node), TAIL_LINES);

@@ -1,4 +1,4 @@
-//! Prepares the findings for a maintainer after a search. All findings get one pass before any gets
+//! Prepares the findings for a maintainer after a night. All findings get one pass before any gets
 //! the next, so that a small budget leaves none of them out.
 
 use std::path::{Path, PathBuf};
@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use platform::output;
 use report::trace::Trace;
 
-use super::bug_report;
+use super::driver::Source;
 use super::finding::{Finding, Stage};
-use super::state::State;
 use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::file_tree::remove_folder;
+use crate::campaign::pool::cores;
 use crate::explain::shrink::{self, Goal, ShrinkSpec};
 use crate::explain::why::{self, WhySpec};
 use crate::explain::{Progress, trace};
@@ -145,16 +145,20 @@ impl Explainer<'_> {
 
 /// Explains the findings that count until the deadline, unless the user stops that. Their pages
 /// follow each step.
-pub(super) fn explain(
+pub(crate) fn explain(
     runs: &ChildRuns,
     root: &Path,
-    state: &mut State,
+    source: &mut dyn Source,
     accepted: &Accepted,
     deadline: Instant,
     jobs: usize,
 ) -> anyhow::Result<()> {
-    let explainer =
-        Explainer { runs, root, accepted, jobs: u16::try_from(jobs).unwrap_or(u16::MAX) };
+    let explainer = Explainer {
+        runs,
+        root,
+        accepted,
+        jobs: u16::try_from(jobs.min(cores())).unwrap_or(u16::MAX),
+    };
     let left = |end: Instant| end.saturating_duration_since(Instant::now());
     for pass in &PASSES {
         let end = Instant::now() + left(deadline).mul_f64(pass.share);
@@ -166,12 +170,12 @@ pub(super) fn explain(
                 && least(finding) <= left(deadline)
                 && (pass.is_due)(&explainer, finding)
         };
-        let mut due: Vec<usize> = (0..state.findings.0.len())
-            .filter(|position| is_due(&state.findings.0[*position]))
+        let mut due: Vec<usize> = (0..source.judge().findings.0.len())
+            .filter(|position| is_due(&source.judge().findings.0[*position]))
             .collect();
         due.reverse();
         while let Some(position) = due.pop() {
-            let finding = &mut state.findings.0[position];
+            let finding = &mut source.judge().findings.0[position];
             let time = (left(end) / (due.len() as u32 + 1)).max(least(finding));
             if runs.is_stopped() || time > left(deadline) + Duration::from_millis(100) {
                 continue;
@@ -182,8 +186,7 @@ pub(super) fn explain(
                 output::note(&format!("warning: {}", output::chain(error.as_ref())));
             }
             finding.is_written = false;
-            bug_report::write_all(root, state)?;
-            state.write(root)?;
+            source.save()?;
         }
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! The reasons why runs of a search have no verdict.
+//! The reasons why runs of a night have no verdict.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -7,7 +7,7 @@ use platform::output;
 use report::words;
 use serde::{Deserialize, Serialize};
 
-use super::maps::join_maps;
+use crate::campaign::maps::join_maps;
 use crate::campaign::run_record::RunRecord;
 use crate::failure::Evidence;
 use crate::findings::green::Standing;
@@ -16,10 +16,10 @@ use crate::findings::green::Standing;
 const EXAMPLE_MAX: usize = 300;
 
 /// The runs without a verdict, by the kind of their reason. There are as few kinds as checks.
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Unjudged(BTreeMap<String, Runs>);
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Unjudged(BTreeMap<String, Runs>);
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 struct Runs {
     count: u64,
     /// The reason of the first one, and the command that repeats it.
@@ -29,19 +29,18 @@ struct Runs {
 
 impl Unjudged {
     /// Counts a run, if it has missed or is undecided.
-    pub(super) fn add(&mut self, standing: &Standing, evidence: &Evidence, run: &RunRecord) {
+    pub(crate) fn add(&mut self, standing: &Standing, evidence: &Evidence, run: &RunRecord) {
         let check = evidence.gaps.first().map_or("", |gap| &gap.check);
         let (kind, example) = match standing {
-            Standing::NotMade(_) => ("could not be made".to_owned(), run.summary.clone()),
+            Standing::NotMade(_) | Standing::Refused(_) => {
+                ("could not be made".to_owned(), run.summary.clone())
+            }
             Standing::Missed(reason) => {
                 (format!("counted for nothing, by the check {check}"), reason.clone())
             }
             Standing::Undecided(reason) => {
                 let folder = run.folder.as_deref().unwrap_or_default();
-                (
-                    "could not be decided, so the search cannot pass".to_owned(),
-                    format!("{folder}: {reason}"),
-                )
+                ("could not be decided".to_owned(), format!("{folder}: {reason}"))
             }
             Standing::Valid | Standing::Failed | Standing::Spoiled(_) => return,
         };
@@ -52,24 +51,19 @@ impl Unjudged {
             .count += 1;
     }
 
-    pub(super) fn join(&mut self, other: Unjudged) {
+    pub(crate) fn join(&mut self, other: Unjudged) {
         join_maps(&mut self.0, other.0, |own, other| own.count += other.count);
     }
 
-    /// A sentence and a command for each kind, the most frequent first.
-    pub(super) fn reasons(&self) -> Vec<UnjudgedReason<'_>> {
+    /// A sentence for each kind, the most frequent first.
+    pub(crate) fn lines(&self) -> Vec<String> {
         let mut kinds: Vec<_> = self.0.iter().collect();
         kinds.sort_by_key(|(_, runs)| Reverse(runs.count));
-        let reasons = kinds.into_iter().map(|(kind, runs)| UnjudgedReason {
-            sentence: format!("{} {kind}: {}", words::counted(runs.count, "run"), runs.example),
-            command: &runs.command,
-        });
-        reasons.collect()
+        kinds
+            .iter()
+            .map(|(kind, runs)| {
+                format!("{} {kind}: {}", words::counted(runs.count, "run"), runs.example)
+            })
+            .collect()
     }
-}
-
-pub(super) struct UnjudgedReason<'a> {
-    pub(super) sentence: String,
-    /// The command that repeats the first such run.
-    pub(super) command: &'a str,
 }

@@ -1,4 +1,4 @@
-//! The accepted findings in the state of a search: which occurred, and how many runs they cost.
+//! The accepted findings in the state of a night: which occurred, and how many runs they cost.
 
 use std::path::Path;
 
@@ -8,28 +8,27 @@ use serde::{Deserialize, Serialize};
 use super::finding::Finding;
 use super::findings::Findings;
 use super::occurrences::Occurrence;
-use crate::failure::Evidence;
 use crate::findings::accepted::{Accepted, Label};
 use crate::findings::expected::EntryReport;
 
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Acceptance {
-    pub(super) entries: Vec<EntryReport>,
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Acceptance {
+    pub(crate) entries: Vec<EntryReport>,
     /// Number of runs that an accepted failure spoiled.
-    pub(super) lost_runs: u64,
+    pub(crate) lost_runs: u64,
 }
 
 /// An entry with the result of the search about it.
-pub(super) struct Standing<'a> {
-    pub(super) label: &'a Label,
-    pub(super) has_occurred: bool,
+pub(crate) struct Standing<'a> {
+    pub(crate) label: &'a Label,
+    pub(crate) has_occurred: bool,
     /// Such as `occurred in 3 runs`.
-    pub(super) words: String,
+    pub(crate) words: String,
 }
 
-/// Applies entries to the runs of the findings that are not accepted yet, in the search in `root`.
+/// Applies entries to the runs of the findings that are not accepted yet, in the night in `root`.
 /// Returns the runs whose failures it has struck.
-pub(super) fn strike(findings: &mut Findings, accepted: &Accepted, root: &Path) -> Vec<Evidence> {
+pub(crate) fn strike(findings: &mut Findings, accepted: &Accepted, root: &Path) -> Vec<Occurrence> {
     let is_struck = |run: &Occurrence| run.struck_by(accepted).is_some();
     let split = |finding: &mut Finding| {
         let of_example =
@@ -45,14 +44,14 @@ pub(super) fn strike(findings: &mut Findings, accepted: &Accepted, root: &Path) 
         let runs = &finding.occurrences;
         if runs.times() == finding.times && runs.iter().all(is_struck) {
             finding.accepted = runs.iter().find_map(|run| run.struck_by(accepted));
-            struck.extend(runs.iter().map(|seen| seen.run.clone()));
+            struck.extend(runs.iter().cloned());
         }
     }
     struck
 }
 
 /// Takes the acceptance from each finding that these entries no longer strike.
-pub(super) fn withdraw(findings: &mut Findings, accepted: &Accepted) {
+pub(crate) fn withdraw(findings: &mut Findings, accepted: &Accepted) {
     for finding in &mut findings.0 {
         let is_struck = finding.occurrences.iter().all(|run| run.struck_by(accepted).is_some());
         finding.accepted.take_if(|label| {
@@ -63,19 +62,19 @@ pub(super) fn withdraw(findings: &mut Findings, accepted: &Accepted) {
 
 impl Acceptance {
     /// Adds another shard.
-    pub(super) fn join(&mut self, other: Acceptance) {
+    pub(crate) fn join(&mut self, other: Acceptance) {
         self.lost_runs += other.lost_runs;
         other.entries.into_iter().for_each(|report| report.add_to(&mut self.entries));
     }
 
     /// All entries, those that occurred first.
-    pub(super) fn standings<'a>(&'a self, findings: &Findings) -> Vec<Standing<'a>> {
+    pub(crate) fn standings<'a>(&'a self, findings: &Findings) -> Vec<Standing<'a>> {
         let standing = |report: &'a EntryReport| {
             let own = findings
                 .0
                 .iter()
                 .filter(|finding| finding.accepted.as_ref() == Some(&report.label));
-            let times: u64 = own.map(|finding| finding.times).sum();
+            let times = report.earlier_runs + own.map(|finding| finding.times).sum::<u64>();
             Standing { label: &report.label, has_occurred: times > 0, words: report.words(times) }
         };
         let mut all = Vec::from_iter(self.entries.iter().map(standing));
@@ -84,7 +83,7 @@ impl Acceptance {
     }
 
     /// Such as `2 of 3 occurred; they left 8 % of the runs without a verdict`; none without entries.
-    pub(super) fn totals(&self, findings: &Findings, all_runs: u64) -> Option<String> {
+    pub(crate) fn totals(&self, findings: &Findings, all_runs: u64) -> Option<String> {
         let occurred =
             self.standings(findings).iter().filter(|standing| standing.has_occurred).count();
         (!self.entries.is_empty()).then(|| {

@@ -1,4 +1,4 @@
-//! The assertions of a search, with the number of runs in which each was true or false.
+//! The assertions of a night, with the number of runs in which each was true or false.
 
 use std::collections::BTreeMap;
 
@@ -6,16 +6,16 @@ use report::assertions::Assertions;
 use report::words;
 use serde::{Deserialize, Serialize};
 
-use super::maps::join_maps;
+use crate::campaign::maps::join_maps;
 
 /// Most assertions that are kept. A program may put values into its messages.
 const GOALS_MAX: usize = 10_000;
 
 /// The assertions by their names.
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Goals(BTreeMap<String, Goal>);
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Goals(BTreeMap<String, Goal>);
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Goal {
     location: String,
@@ -55,9 +55,8 @@ impl Goal {
 }
 
 impl Goals {
-    /// Adds the assertions of a run. Returns the names of those that it reached.
-    pub(super) fn add<'a>(&mut self, assertions: &'a Assertions) -> Vec<&'a str> {
-        let mut reached = Vec::new();
+    /// Adds the assertions of a run.
+    pub(crate) fn add(&mut self, assertions: &Assertions) {
         for assertion in assertions.iter() {
             if self.0.len() >= GOALS_MAX && !self.0.contains_key(assertion.name()) {
                 continue;
@@ -70,12 +69,14 @@ impl Goals {
             goal.is_sometimes = assertion.is_sometimes();
             goal.runs_true += u64::from(assertion.times_true() > 0);
             goal.runs_false += u64::from(assertion.times_false() > 0);
-            reached.extend(is_reached.then_some(assertion.name()));
         }
-        reached
     }
 
-    pub(super) fn join(&mut self, other: Goals) {
+    pub(crate) fn is_reached(&self, name: &str) -> bool {
+        self.0.get(name).is_some_and(|goal| goal.is_reached)
+    }
+
+    pub(crate) fn join(&mut self, other: Goals) {
         join_maps(&mut self.0, other.0, |own, other| {
             own.is_reached |= other.is_reached;
             own.runs_true += other.runs_true;
@@ -84,7 +85,7 @@ impl Goals {
     }
 
     /// Those that no run reached, each with its location.
-    pub(super) fn never_reached(&self) -> Vec<String> {
+    pub(crate) fn never_reached(&self) -> Vec<String> {
         self.0
             .iter()
             .filter(|(_, goal)| goal.is_missed())
@@ -93,13 +94,13 @@ impl Goals {
     }
 
     /// Whether the programs have `sometimes` assertions, and none was ever true.
-    pub(super) fn lacks_any_sometimes(&self) -> bool {
+    pub(crate) fn lacks_any_sometimes(&self) -> bool {
         self.0.values().filter(|goal| goal.is_sometimes).map(|goal| goal.is_reached).max()
             == Some(false)
     }
 
     /// A line with the counts of each assertion. Those that no run reached come first.
-    pub(super) fn lines(&self) -> Vec<String> {
+    pub(crate) fn lines(&self) -> Vec<String> {
         let mut all = Vec::from_iter(&self.0);
         all.sort_by_key(|(_, goal)| !goal.is_missed());
         let line = |(name, goal): (&String, &Goal)| match goal.is_missed() {
@@ -110,7 +111,7 @@ impl Goals {
     }
 
     /// Such as `3 of 4 reached`; none without any assertion.
-    pub(super) fn totals(&self) -> Option<String> {
+    pub(crate) fn totals(&self) -> Option<String> {
         let reached = self.0.values().filter(|goal| goal.is_reached).count();
         let required = self.0.values().filter(|goal| !goal.is_optional).count();
         (!self.0.is_empty()).then(|| format!("{reached} of {required} reached"))

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 /// Adds the entries of one map to another. `join` is called for a key that both have.
-pub(super) fn join_maps<K: Ord, V>(
+pub(crate) fn join_maps<K: Ord, V>(
     own: &mut BTreeMap<K, V>,
     other: BTreeMap<K, V>,
     join: impl Fn(&mut V, V),

@@ -9,6 +9,7 @@ use report::{recorded_run, terminal, words};
 use serde::{Deserialize, Serialize};
 use workloads::checker::checker;
 
+use super::item::Age;
 use super::occurrences::{FEW_RUNS, Occurrence, Occurrences};
 use super::trial::Trial;
 use crate::campaign::evidence;
@@ -18,7 +19,7 @@ use crate::failure::{
 };
 use crate::findings::accepted::{Accepted, Entry, Label};
 use crate::findings::groups::{self, Group};
-use crate::findings::{released, title};
+use crate::findings::{green, released, title};
 use crate::run::process::command_line;
 use crate::run::sealed_world::repetition;
 use crate::run::{World, failures};
@@ -26,21 +27,22 @@ use crate::scenario::{Rate, Symptom};
 
 /// A run is repeated until it has had its failure so often again, or until the most repetitions.
 /// For a sealed run, once is enough.
-pub(super) const CONFIRMATIONS: u32 = 3;
+pub(crate) const CONFIRMATIONS: u32 = 3;
 const REPETITIONS_MAX: u32 = 8;
 
 /// A run that has ended.
-pub(super) struct JudgedRun<'a> {
-    /// The folder of the search.
-    pub(super) root: &'a Path,
+pub(crate) struct JudgedRun<'a> {
+    /// The folder of the night.
+    pub(crate) root: &'a Path,
     /// The folder of the run below it.
-    pub(super) folder: &'a str,
-    pub(super) evidence: &'a Evidence,
+    pub(crate) folder: &'a str,
+    pub(crate) case: Option<&'a str>,
+    pub(crate) evidence: &'a Evidence,
 }
 
 /// Tells the findings of one process apart, also while their numbers change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Id(u64);
+pub(crate) struct Id(u64);
 
 impl Default for Id {
     fn default() -> Id {
@@ -52,7 +54,7 @@ impl Default for Id {
 /// The work that the smallest run of a finding has had.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Stage {
+pub(crate) enum Stage {
     /// It has only the classes of fault that it needs.
     Reduced,
     /// The time for shrinking ended before the candidates did.
@@ -64,86 +66,90 @@ pub(super) enum Stage {
 /// A failure, described by one run, which is sealed if any run is.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Finding {
+pub(crate) struct Finding {
     #[serde(skip)]
-    pub(super) id: Id,
+    pub(crate) id: Id,
     /// The most telling failure of that run.
-    pub(super) lead: Signature,
+    pub(crate) lead: Signature,
     /// The same in the fields of `findings.json` that earlier releases had.
     #[serde(flatten)]
     symptom: Symptom,
     /// Such as `Stale read on n2 during a partition`; empty in searches of earlier releases.
-    title: String,
-    pub(super) occurrences: Occurrences,
+    pub(crate) title: String,
+    pub(crate) occurrences: Occurrences,
     /// None unless experiments have isolated them.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) needs: Option<Needs>,
+    pub(crate) needs: Option<Needs>,
     /// Settings of its runs of which the experiments have shown nothing.
-    pub(super) untested: BTreeSet<String>,
+    pub(crate) untested: BTreeSet<String>,
     /// Whether the experiments have ended.
-    pub(super) is_tested: bool,
+    pub(crate) is_tested: bool,
     /// The entry that strikes its failures.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) accepted: Option<Label>,
+    pub(crate) accepted: Option<Label>,
     /// The calls that a sealed world has refused in each of its runs.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(super) refused: BTreeSet<String>,
+    pub(crate) refused: BTreeSet<String>,
     /// The runs in the real world that were made because of those calls, or because a node spun.
-    pub(super) in_real_world: Rate,
+    pub(crate) in_real_world: Rate,
     /// Whether the sealed world may be its cause, so that it does not count.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(super) is_suspected: bool,
+    pub(crate) is_suspected: bool,
     /// The result of its smallest run with other seeds.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) rate: Option<Rate>,
+    pub(crate) rate: Option<Rate>,
     /// The other failures of its runs, such as `watch: reliable`, each with the folder of a run.
-    pub(super) also: BTreeMap<String, String>,
+    pub(crate) also: BTreeMap<String, String>,
     /// The same failure in a smaller run.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) shrunk: Option<Box<Finding>>,
+    pub(crate) shrunk: Option<Box<Finding>>,
     /// The stage of that run.
-    pub(super) stage: Stage,
-    /// Time from the start of the search to its first run, in seconds.
-    pub(super) after: f64,
+    pub(crate) stage: Stage,
+    /// Time from the start of the night to its first run, in seconds.
+    pub(crate) after: f64,
     /// The broken promise.
-    pub(super) promise: String,
-    pub(super) summary: String,
+    pub(crate) promise: String,
+    pub(crate) summary: String,
     /// The operations that the explanation names, or the last events in a simulated cluster.
-    pub(super) operations: Vec<String>,
-    pub(super) explanation: Vec<String>,
+    pub(crate) operations: Vec<String>,
+    pub(crate) explanation: Vec<String>,
     /// The command that repeats it.
-    pub(super) command: String,
+    pub(crate) command: String,
     /// The commands that repeat further simulated runs with it, each with the summary of its
     /// violation. Such a run may have another cause.
-    pub(super) further_plans: BTreeMap<String, String>,
-    /// The folder of the run, relative to the folder of the search; none for a simulated cluster.
-    pub(super) folder: Option<String>,
-    pub(super) seed: u64,
+    pub(crate) further_plans: BTreeMap<String, String>,
+    /// The folder of the run, relative to the folder of the night; none for a simulated cluster.
+    pub(crate) folder: Option<String>,
+    pub(crate) seed: u64,
     /// Whether its run was sealed; runs of earlier releases say that in `trial` only.
     in_sealed_world: bool,
     /// The choices for that run; none unless the search drew it.
     trial: Option<Trial>,
     /// Number of runs with it, without repetitions.
-    pub(super) times: u64,
+    pub(crate) times: u64,
     /// Number of repetitions, and of those that had the failure again.
-    pub(super) repeated: u32,
-    pub(super) confirmed: u32,
+    pub(crate) repeated: u32,
+    pub(crate) confirmed: u32,
     #[serde(skip)]
     is_being_repeated: bool,
     /// The time of its sealed run at which a repetition may stop. None once that has not been enough.
     #[serde(skip)]
-    pub(super) visible_at: Option<Duration>,
+    pub(crate) visible_at: Option<Duration>,
     /// Whether its files show it as it is now.
     #[serde(skip)]
-    pub(super) is_written: bool,
-    /// Whether this process has printed its details, so that the last lines need not repeat them.
-    #[serde(skip)]
-    pub(super) is_announced: bool,
+    pub(crate) is_written: bool,
+    /// The shortest known command that repeats it in a fresh checkout.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) portable_command: Option<String>,
+    pub(crate) age: Age,
+    /// Suites of earlier releases wrote no pages of findings.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) lacks_page: bool,
 }
 
 impl Finding {
     /// Every failure of a run is in exactly one of these. Each entry gets its own finding.
-    pub(super) fn from_run(run: &JudgedRun<'_>, accepted: &Accepted) -> Vec<Finding> {
+    pub(crate) fn from_run(run: &JudgedRun<'_>, accepted: &Accepted) -> Vec<Finding> {
         let recorded = failures::read(&run.root.join(run.folder));
         let mut by_entry: BTreeMap<Option<Label>, Vec<Failure>> = BTreeMap::new();
         for signature in &run.evidence.failures {
@@ -177,6 +183,7 @@ impl Finding {
         let folder = Some(run.folder.to_owned());
         let occurrence = Occurrence {
             run: run.evidence.clone(),
+            case: run.case.map(str::to_owned),
             own: group.signatures(),
             times: 1,
             folder,
@@ -187,7 +194,7 @@ impl Finding {
     }
 
     /// A finding of one run, of which only the failure is known.
-    pub(super) fn of(lead: Signature) -> Finding {
+    pub(crate) fn of(lead: Signature) -> Finding {
         let words = lead.name.as_ref().or(lead.message.as_ref());
         let kind = words.map_or(lead.check.clone(), |words| format!("{}: {words}", lead.check));
         let symptom = Symptom {
@@ -232,7 +239,7 @@ impl Finding {
     }
 
     /// Adds the choices for its run, and the command that makes the run from those.
-    pub(super) fn with_trial(self, trial: Trial, command: &str) -> Finding {
+    pub(crate) fn with_trial(self, trial: Trial, command: &str) -> Finding {
         // Steps would fill the screen.
         let is_readable = trial.spec.steps.is_empty() || self.lead.check == START;
         Finding {
@@ -244,7 +251,7 @@ impl Finding {
 
     /// Gives a finding of an earlier release its signature, from its run below `root` if that is there.
     /// Its needs were partly guessed, so they are isolated anew.
-    pub(super) fn upgrade(&mut self, root: &Path) {
+    pub(crate) fn upgrade(&mut self, root: &Path) {
         if !self.lead.check.is_empty() {
             return;
         }
@@ -268,6 +275,7 @@ impl Finding {
         if let Some((own, run)) = own.zip(evidence::of_run(&run).ok()) {
             self.occurrences = vec![Occurrence {
                 run,
+                case: None,
                 own,
                 times: self.times,
                 folder: Some(folder),
@@ -285,7 +293,7 @@ impl Finding {
 
     /// Moves the runs for which `leaves` holds to a finding of their own. None if there are no such runs,
     /// or if their files are gone.
-    pub(super) fn split_off(
+    pub(crate) fn split_off(
         &mut self,
         root: &Path,
         leaves: impl Fn(&Occurrence) -> bool,
@@ -307,7 +315,7 @@ impl Finding {
     }
 
     /// Makes the run in this folder its smallest run, if that has its failure.
-    pub(super) fn set_smallest(&mut self, root: &Path, folder: &Path, stage: Stage) {
+    pub(crate) fn set_smallest(&mut self, root: &Path, folder: &Path, stage: Stage) {
         let below = folder.canonicalize().ok().and_then(|folder| relative(root, &folder));
         if let Some((below, failure)) = below.zip(groups::named_in(folder, &self.lead.anywhere())) {
             self.shrunk = Some(Box::new(Finding::shown_by(root, &below, &failure)));
@@ -317,28 +325,28 @@ impl Finding {
         }
     }
 
-    pub(super) fn trial(&self) -> Option<&Trial> {
+    pub(crate) fn trial(&self) -> Option<&Trial> {
         self.trial.as_ref()
     }
 
     /// Whether its run has failed to repeat it, so that a sealed run would be better.
-    pub(super) fn needs_sealed_run(&self) -> bool {
+    pub(crate) fn needs_sealed_run(&self) -> bool {
         !self.is_sealed() && self.confirmed < self.repeated
     }
 
     /// The failure in its shrunk run, or else itself.
-    pub(super) fn smallest(&self) -> &Finding {
+    pub(crate) fn smallest(&self) -> &Finding {
         self.shrunk.as_deref().unwrap_or(self)
     }
 
     /// The title of its smallest run, which has the faults that matter.
-    pub(super) fn title(&self) -> &str {
+    pub(crate) fn title(&self) -> &str {
         let smallest = self.smallest();
         if smallest.title.is_empty() { &smallest.summary } else { &smallest.title }
     }
 
     /// Such as `needs a restart`; none for a simulated cluster.
-    pub(super) fn trigger(&self) -> Option<String> {
+    pub(crate) fn trigger(&self) -> Option<String> {
         let settings = || Vec::from_iter(self.occurrences.common_settings());
         self.folder.as_ref().map(|_| match &self.needs {
             Some(needs) => format!("needs {needs}"),
@@ -349,26 +357,26 @@ impl Finding {
         })
     }
 
-    /// Whether it fails the search.
-    pub(super) fn counts(&self) -> bool {
+    /// Whether it fails the night.
+    pub(crate) fn counts(&self) -> bool {
         self.accepted.is_none() && !self.is_suspected
     }
 
-    pub(super) fn is_spin(&self) -> bool {
+    pub(crate) fn is_spin(&self) -> bool {
         self.lead.check == SPIN
     }
 
     /// Whether it has a run that can be made again with changes.
-    pub(super) fn can_be_varied(&self) -> bool {
+    pub(crate) fn can_be_varied(&self) -> bool {
         self.folder.is_some() && self.lead.allows_experiments()
     }
 
     /// The stage of its smallest run; none if that is the run in which it was found.
-    pub(super) fn progress(&self) -> Option<Stage> {
+    pub(crate) fn progress(&self) -> Option<Stage> {
         self.shrunk.as_ref().map(|_| self.stage)
     }
 
-    pub(super) fn is_sealed(&self) -> bool {
+    pub(crate) fn is_sealed(&self) -> bool {
         self.in_sealed_world || self.trial.as_ref().is_some_and(|trial| trial.is_in(World::Sealed))
     }
 
@@ -383,13 +391,13 @@ impl Finding {
     }
 
     /// Whether all runs of the other finding had the faults that this finding is known to need.
-    pub(super) fn explains(&self, other: &Finding) -> bool {
+    pub(crate) fn explains(&self, other: &Finding) -> bool {
         let mut had = other.occurrences.iter().map(Occurrence::had).chain(other.needs.clone());
         self.needs.as_ref().is_none_or(|needs| had.all(|had| had.meet_faults(&needs.faults)))
     }
 
     /// Adds other runs. The run that tells most stays the example, with the results of its experiments.
-    pub(super) fn join(&mut self, mut other: Finding) {
+    pub(crate) fn join(&mut self, mut other: Finding) {
         if other.is_better_than(self) {
             std::mem::swap(self, &mut other);
         }
@@ -410,7 +418,7 @@ impl Finding {
     }
 
     /// A setting is not needed if the failure has occurred without it.
-    pub(super) fn withdraw_refuted_settings(&mut self) {
+    pub(crate) fn withdraw_refuted_settings(&mut self) {
         self.is_written = false;
         let Some(needs) = &mut self.needs else { return };
         for had in self.occurrences.iter().map(|seen| &seen.run.conditions.had) {
@@ -430,7 +438,7 @@ impl Finding {
     }
 
     /// The folders of all runs that it keeps.
-    pub(super) fn runs(&self) -> BTreeSet<&str> {
+    pub(crate) fn runs(&self) -> BTreeSet<&str> {
         let others = self.occurrences.iter().map(|seen| &seen.folder);
         [&self.folder, &self.smallest().folder]
             .into_iter()
@@ -442,7 +450,7 @@ impl Finding {
     }
 
     /// Replaces the folders of its runs, and its commands.
-    pub(super) fn move_runs(
+    pub(crate) fn move_runs(
         &mut self,
         folder: &dyn Fn(&str) -> Option<String>,
         command: &dyn Fn(&str) -> String,
@@ -462,7 +470,7 @@ impl Finding {
     }
 
     /// The number of its next repetition, if a repetition is due.
-    pub(super) fn start_repetition(&mut self) -> Option<u32> {
+    pub(crate) fn start_repetition(&mut self) -> Option<u32> {
         let needed = if self.is_sealed() { 1 } else { CONFIRMATIONS };
         let is_open =
             self.confirmed < needed && self.repeated < REPETITIONS_MAX && self.lead.check != START;
@@ -473,12 +481,12 @@ impl Finding {
     }
 
     /// Whether this run is its example. Several findings can share a run.
-    pub(super) fn has_run(&self, trial: &Trial, seed: u64) -> bool {
+    pub(crate) fn has_run(&self, trial: &Trial, seed: u64) -> bool {
         self.seed == seed && self.trial.as_ref() == Some(trial)
     }
 
     /// Counts a repetition, with the failures that it had.
-    pub(super) fn end_repetition(&mut self, failures: &[Signature]) {
+    pub(crate) fn end_repetition(&mut self, failures: &[Signature]) {
         self.is_being_repeated = false;
         let is_confirmed = failures.iter().any(|seen| self.is_about(seen));
         // A run that stopped early refutes nothing.
@@ -488,22 +496,54 @@ impl Finding {
     }
 
     /// Whether this failure leads one of its runs, in any workload.
-    pub(super) fn is_about(&self, failure: &Signature) -> bool {
+    pub(crate) fn is_about(&self, failure: &Signature) -> bool {
         let leads = self.occurrences.iter().filter_map(|seen| seen.own.first());
         [&self.lead].into_iter().chain(leads).any(|lead| lead.anywhere().names(failure))
     }
 
-    /// Whether an earlier search has had this failure, with the faults that it needed there.
-    pub(super) fn was_found_as(&self, earlier: &Finding) -> bool {
-        let is_tested = self.needs.is_some() && earlier.needs.is_some();
-        // A failed check alone is no evidence.
-        let is_telling = !self.can_be_varied() || !self.lead.is_whole_check();
-        earlier.id == self.id
-            || earlier.is_about(&self.lead) && earlier.explains(self) && (is_tested || is_telling)
+    /// Whether it is probably the defect of a finding of another night.
+    pub(crate) fn is_same_defect(&self, other: &Finding) -> bool {
+        let has_same_failure = self.is_about(&other.lead)
+            || self.occurrences.has(&other.lead)
+            || other.occurrences.has(&self.lead);
+        // Wrong data says less about its cause than the words of a crash do.
+        let has_same_trigger = self.explains(other) && other.explains(self);
+        let has_same_subject = self.subjects().any(|own| other.subjects().any(|it| it == own));
+        has_same_failure
+            && self.has_system_of(other)
+            && (!self.lead.is_of_data()
+                || has_same_trigger && (has_same_subject || !self.lead.is_whole_check()))
+    }
+
+    /// A suite may test several systems.
+    pub(crate) fn has_system_of(&self, other: &Finding) -> bool {
+        self.system().zip(other.system()).is_none_or(|(own, other)| own == other)
+    }
+
+    /// None for a simulated cluster.
+    pub(crate) fn system(&self) -> Option<&str> {
+        self.occurrences.iter().next().map(|seen| seen.run.conditions.system.as_str())
+    }
+
+    /// The cases of its runs, or else their workloads.
+    pub(crate) fn subjects(&self) -> impl Iterator<Item = &str> {
+        let all = self.occurrences.iter().flat_map(|seen| match seen.own.first() {
+            Some(Signature { workload: Some(workload), .. }) if seen.case.is_none() => {
+                vec![workload.as_str()]
+            }
+            _ => green::subjects(seen.case.as_deref(), &seen.run),
+        });
+        BTreeSet::from_iter(all).into_iter()
+    }
+
+    /// Keeps the shorter of two commands that repeat it in a fresh checkout.
+    pub(crate) fn offer_command(&mut self, command: String) {
+        self.portable_command =
+            self.portable_command.take().into_iter().chain([command]).min_by_key(String::len);
     }
 
     /// Such as `in 4 runs, and in 3 of 3 repetitions`.
-    pub(super) fn frequency(&self) -> String {
+    pub(crate) fn frequency(&self) -> String {
         let runs = format!("in {}", words::counted(self.times, "run"));
         match self.repeated {
             0 => runs,
@@ -531,10 +571,11 @@ fn promise(folder: &Path, check: &str) -> &'static str {
 #[cfg(test)]
 impl Finding {
     /// The first finding of a run in this folder, whose files are gone; see [`Evidence::example`].
-    pub(super) fn example(folder: &str, had: &[&str], failures: &[&str]) -> Finding {
+    pub(crate) fn example(folder: &str, had: &[&str], failures: &[&str]) -> Finding {
         let run = JudgedRun {
             root: Path::new("/nowhere"),
             folder,
+            case: None,
             evidence: &Evidence::example(had, failures),
         };
         Finding::from_run(&run, &Accepted::default()).remove(0)

@@ -1,5 +1,5 @@
 //! Decides which failed runs share a page. No exit code depends on that: a failure that is not
-//! accepted fails the search on whichever page it stands.
+//! accepted fails the night on whichever page it stands.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -17,24 +17,27 @@ use crate::failure::Signature;
 const STEPS_MAX: usize = 6;
 
 /// A run that is made again, to confirm a finding.
-pub(super) struct Repetition<'a> {
-    pub(super) trial: &'a Trial,
-    pub(super) seed: u64,
+pub(crate) struct Repetition<'a> {
+    pub(crate) trial: &'a Trial,
+    pub(crate) seed: u64,
     /// A name that no other repetition has.
-    pub(super) name: String,
+    pub(crate) name: String,
     /// The time by which the run had shown all its findings.
-    pub(super) stop_at: Option<Duration>,
+    pub(crate) stop_at: Option<Duration>,
 }
 
 /// All findings.
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Findings(pub(super) Vec<Finding>);
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Findings(pub(crate) Vec<Finding>);
 
 /// Runs share a page if they have the same failure and no experiment sets them apart. Different
 /// anomalies share a page if a run had both and experiments have isolated the same trigger.
 fn share_a_page(known: &Finding, new: &Finding) -> bool {
     if known.accepted.is_some() || new.accepted.is_some() {
         return known.accepted == new.accepted;
+    }
+    if !known.has_system_of(new) {
+        return false;
     }
     let is_same = known.is_about(&new.lead);
     match known.needs.as_ref().zip(new.needs.as_ref()) {
@@ -53,7 +56,7 @@ fn share_a_page(known: &Finding, new: &Finding) -> bool {
 
 impl Findings {
     /// Adds the finding of a run that ended after so many seconds. Returns a text about what is new.
-    pub(super) fn add(&mut self, mut finding: Finding, after: f64) -> Option<String> {
+    pub(crate) fn add(&mut self, mut finding: Finding, after: f64) -> Option<String> {
         let took = words::duration((after * 1e9) as u64);
         finding.after = after;
         if let Some((number, known)) =
@@ -78,33 +81,35 @@ impl Findings {
         Some(text)
     }
 
-    /// The finding on whose page this new finding belongs.
-    pub(super) fn page_for(&self, new: &Finding) -> Option<&Finding> {
-        self.0.iter().find(|known| share_a_page(known, new))
-    }
-
-    pub(super) fn get_mut(&mut self, id: Id) -> Option<&mut Finding> {
+    pub(crate) fn get_mut(&mut self, id: Id) -> Option<&mut Finding> {
         self.0.iter_mut().find(|finding| finding.id == id)
     }
 
     /// The number of a finding, from 1.
-    pub(super) fn number(&self, id: Id) -> Option<usize> {
+    pub(crate) fn number(&self, id: Id) -> Option<usize> {
         Some(1 + self.0.iter().position(|finding| finding.id == id)?)
     }
 
     /// Those that fail the search.
-    pub(super) fn counting(&self) -> impl Iterator<Item = &Finding> {
+    pub(crate) fn counting(&self) -> impl Iterator<Item = &Finding> {
         self.0.iter().filter(|finding| finding.counts())
     }
 
+    /// The folders of the runs that the pages of the findings show.
+    pub(crate) fn shown_runs(&self) -> Vec<String> {
+        let folders =
+            self.0.iter().flat_map(|finding| [&finding.smallest().folder, &finding.folder]);
+        Vec::from_iter(BTreeSet::from_iter(folders.flatten().cloned()))
+    }
+
     /// Whether a finding needs the files of the run in this folder, or of a run below it.
-    pub(super) fn keep(&self, folder: &str) -> bool {
+    pub(crate) fn keep(&self, folder: &str) -> bool {
         self.0.iter().flat_map(Finding::runs).any(|run| Path::new(run).starts_with(folder))
     }
 
     /// Joins a finding whose needs are known now with another finding, under the lower number. Returns a
     /// sentence about that.
-    pub(super) fn reunite(&mut self, id: Id) -> Option<String> {
+    pub(crate) fn reunite(&mut self, id: Id) -> Option<String> {
         let changed = self.number(id)? - 1;
         let same = self.0.iter().position(|other| {
             other.id != id && other.needs.is_some() && share_a_page(other, &self.0[changed])
@@ -123,7 +128,7 @@ impl Findings {
 
     /// Marks the findings that the sealed world may have caused. `harmless` are the calls that valid
     /// runs were refused too.
-    pub(super) fn mark_suspects(&mut self, harmless: &BTreeSet<String>) {
+    pub(crate) fn mark_suspects(&mut self, harmless: &BTreeSet<String>) {
         for finding in &mut self.0 {
             let is_suspected = finding.accepted.is_none()
                 && (finding.is_spin() || !finding.refused.is_subset(harmless))
@@ -134,7 +139,7 @@ impl Findings {
     }
 
     /// Adds the findings of another shard.
-    pub(super) fn join(&mut self, other: Findings) {
+    pub(crate) fn join(&mut self, other: Findings) {
         for finding in other.0 {
             let after = finding.after;
             self.add(finding, after);
@@ -142,7 +147,7 @@ impl Findings {
     }
 
     /// A repetition that is due.
-    pub(super) fn start_repetition(&mut self) -> Option<Repetition<'_>> {
+    pub(crate) fn start_repetition(&mut self) -> Option<Repetition<'_>> {
         let mut positions = Vec::from_iter(0..self.0.len());
         positions.sort_by_key(|position| self.0[*position].repeated);
         let (position, number) = positions
@@ -162,16 +167,19 @@ impl Findings {
         Some(Repetition { trial: self.0[position].trial()?, seed, name, stop_at })
     }
 
-    /// Counts a repetition of a run, with the failures that it had.
-    pub(super) fn add_repetition(&mut self, trial: &Trial, seed: u64, failures: &[Signature]) {
-        for known in self.0.iter_mut().filter(|known| known.has_run(trial, seed)) {
-            known.end_repetition(failures);
+    /// Counts a repetition of the run of a case or of a drawn run, with the failures that it had.
+    pub(crate) fn add_repetition(&mut self, case: Option<&str>, seed: u64, failures: &[Signature]) {
+        for known in self.0.iter_mut().filter(|known| known.seed == seed) {
+            if case.map_or(known.trial().is_some(), |case| known.subjects().any(|own| own == case))
+            {
+                known.end_repetition(failures);
+            }
         }
     }
 }
 
 /// A sentence about the part that the sealed world may have in a finding, if any.
-pub(super) fn suspicion(finding: &Finding) -> Option<String> {
+pub(crate) fn suspicion(finding: &Finding) -> Option<String> {
     let calls = Vec::from_iter(&finding.refused);
     let cause = match calls[..] {
         _ if finding.is_spin() => "A busy wait never ends in a sealed world".to_owned(),
@@ -250,7 +258,7 @@ mod tests {
         let mut findings = Findings(vec![needing(&["power-loss"], &[LOST])]);
         findings.add(Finding::example("2", &["kill"], &[LOST]), 1.0);
         assert!(findings.0[1].trigger().unwrap().contains("not isolated"));
-        assert!(!findings.0[1].was_found_as(&findings.0[0]));
+        assert!(!findings.0[1].is_same_defect(&findings.0[0]));
     }
 
     #[test]
@@ -290,9 +298,8 @@ mod tests {
         assert!(findings.start_repetition().is_some() && findings.start_repetition().is_none());
         findings = serde_json::from_str(&serde_json::to_string(&findings).unwrap()).unwrap();
         let repeat = |findings: &mut Findings, failure| {
-            while let Some(Repetition { trial, seed, .. }) = findings.start_repetition() {
-                let trial = trial.clone();
-                findings.add_repetition(&trial, seed, &[Signature::example(failure)]);
+            while let Some(Repetition { seed, .. }) = findings.start_repetition() {
+                findings.add_repetition(None, seed, &[Signature::example(failure)]);
             }
             findings.0[0].frequency()
         };

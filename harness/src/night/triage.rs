@@ -1,4 +1,4 @@
-//! The runs that a search makes about its findings: experiments that isolate a trigger, and runs in
+//! The runs that a night makes about its findings: experiments that isolate a trigger, and runs in
 //! the real world for a failure that the sealed world may have caused.
 
 use std::collections::BTreeMap;
@@ -9,8 +9,7 @@ use platform::output;
 
 use super::finding::{Finding, Id, Stage};
 use super::findings::Findings;
-use super::state::State;
-use super::status;
+use super::judge::Judge;
 use crate::campaign::folder::RUNS;
 use crate::campaign::jobs::{EndedJob, Job, ends_by};
 use crate::campaign::pool::through_scenario;
@@ -26,10 +25,10 @@ const REAL_RUNS: u32 = 1;
 
 /// The times by which runs must end.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Deadlines {
-    pub(super) experiments: Instant,
+pub(crate) struct Deadlines {
+    pub(crate) experiments: Instant,
     /// For the real runs of a suspect, on which the exit code depends.
-    pub(super) suspects: Instant,
+    pub(crate) suspects: Instant,
 }
 
 /// A finding whose experiments have begun.
@@ -51,22 +50,29 @@ struct Due {
     deadline: Instant,
 }
 
-pub(super) struct Triage {
-    /// The folder of the search.
+pub(crate) struct Triage {
+    /// The folder of the night.
     root: PathBuf,
-    baseline: Baseline,
+    /// The values to which experiments may change the runs of each system.
+    baselines: BTreeMap<&'static str, Baseline>,
+    /// Tells the user about new findings and their triggers.
+    pub(super) announce: fn(&str),
     cases: Vec<Case>,
     /// By the names of their jobs.
     running: BTreeMap<String, Task>,
 }
 
 impl Triage {
-    pub(super) fn new(root: PathBuf, baseline: Baseline) -> Triage {
-        Triage { root, baseline, cases: Vec::new(), running: BTreeMap::new() }
+    pub(crate) fn new(
+        root: PathBuf,
+        baselines: BTreeMap<&'static str, Baseline>,
+        announce: fn(&str),
+    ) -> Triage {
+        Triage { root, baselines, announce, cases: Vec::new(), running: BTreeMap::new() }
     }
 
     /// Forgets the runs that were handed out, but never started or never returned.
-    pub(super) fn forget_running(&mut self) {
+    pub(crate) fn forget_running(&mut self) {
         for name in std::mem::take(&mut self.running).into_keys() {
             // The user may delete a folder that is left.
             let _ = std::fs::remove_dir_all(self.root.join(RUNS).join(name));
@@ -74,9 +80,9 @@ impl Triage {
     }
 
     /// The next run that ends in time, if a run is due.
-    pub(super) fn next(&mut self, state: &mut State, deadlines: Deadlines) -> Option<Job> {
-        self.advance(&mut state.findings);
-        let idle = state
+    pub(crate) fn next(&mut self, judge: &mut Judge, deadlines: Deadlines) -> Option<Job> {
+        self.advance(&mut judge.findings);
+        let idle = judge
             .findings
             .0
             .iter()
@@ -87,8 +93,8 @@ impl Triage {
         let Due { task, spec, .. } = due
             .filter(|due| ends_by(&due.spec, due.spec.is_sealed(), due.deadline))
             .min_by_key(|due| (due.task.experiment.is_some(), !due.spec.is_sealed()))?;
-        state.experiments += 1;
-        let name = format!("experiment-{:04}", state.experiments);
+        judge.experiments += 1;
+        let name = format!("experiment-{:04}", judge.experiments);
         let written = through_scenario(&spec, String::new(), &self.root.join(RUNS).join(&name));
         let warn = |error| output::note(&format!("warning: prepare the run {name}: {error}"));
         let job = Job::new(
@@ -125,8 +131,13 @@ impl Triage {
         Some(Due { task: Task { id: finding.id, experiment: None }, spec, deadline })
     }
 
+    /// The finding that the job of this name is about.
+    pub(super) fn finding_of(&self, job: &str) -> Option<Id> {
+        self.running.get(job).map(|task| task.id)
+    }
+
     /// Records a run, if it is one of its runs. Returns whether it needs the folder of the run.
-    pub(super) fn end(
+    pub(crate) fn end(
         &mut self,
         findings: &mut Findings,
         EndedJob { run, record, evidence, .. }: &EndedJob,
@@ -166,7 +177,8 @@ impl Triage {
             }
             let run = self.root.join(finding.smallest().folder.as_deref().unwrap_or_default());
             let failure = groups::named_in(&run, &finding.lead.anywhere());
-            match failure.and_then(|failure| Specimen::new(&run, &failure, &self.baseline).ok()) {
+            let baseline = finding.system().and_then(|system| self.baselines.get(system));
+            match failure.and_then(|failure| Specimen::new(&run, &failure, baseline?).ok()) {
                 Some(specimen) => self.cases.push(Case { id: finding.id, specimen }),
                 None => finding.is_tested = true,
             }
@@ -174,7 +186,7 @@ impl Triage {
     }
 
     /// Keeps the smallest run of each case for which no time is left. A later command begins there.
-    pub(super) fn finish(&mut self, findings: &mut Findings) {
+    pub(crate) fn finish(&mut self, findings: &mut Findings) {
         self.forget_running();
         for case in std::mem::take(&mut self.cases) {
             self.close(findings, &case);
@@ -206,13 +218,13 @@ impl Triage {
             finding.needs = None;
         }
         finding.withdraw_refuted_settings();
-        status::print(&format!("\nfinding {number} {}\n", finding.trigger().unwrap_or_default()));
+        (self.announce)(&format!("\nfinding {number} {}\n", finding.trigger().unwrap_or_default()));
         let after = finding.after;
         let reunited = findings.reunite(id);
         reunited
             .iter()
             .chain(&others.and_then(|others| findings.add(others, after)))
-            .for_each(|text| status::print(text));
+            .for_each(|text| (self.announce)(text));
     }
 
     /// Removes the folder of a run with its output, unless a finding has it.

@@ -1,12 +1,62 @@
-//! A trial in `hunt.json`.
+//! The choices for one run of a search, and their form in `hunt.json`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-use super::Trial;
-use crate::run::RunSpec;
+use crate::run::{RunSpec, World};
 use crate::usage::BadUsage;
+
+const NO_FAULTS: &str = "none";
+
+/// The choices for one run.
+#[derive(Debug, Clone)]
+pub(crate) struct Trial {
+    /// The run without its system and its seed.
+    pub(crate) spec: RunSpec,
+    /// The options that count as choices also if they have their default values.
+    pub(crate) drawn: BTreeSet<String>,
+}
+
+impl Default for Trial {
+    fn default() -> Trial {
+        Trial::new(RunSpec::default().faults(NO_FAULTS))
+    }
+}
+
+impl PartialEq for Trial {
+    fn eq(&self, other: &Trial) -> bool {
+        self.spec == other.spec
+    }
+}
+
+impl Trial {
+    /// A trial whose choices are the options that differ from their defaults.
+    pub(crate) fn new(spec: RunSpec) -> Trial {
+        Trial { spec, drawn: BTreeSet::new() }
+    }
+
+    /// Its kinds of fault, without those of its steps.
+    pub(crate) fn faults(&self) -> Vec<&str> {
+        self.spec.faults.split(',').filter(|kind| *kind != NO_FAULTS).collect()
+    }
+
+    pub(crate) fn set_faults(&mut self, kinds: &[String]) {
+        self.spec.faults = if kinds.is_empty() { NO_FAULTS.to_owned() } else { kinds.join(",") };
+    }
+
+    /// The chosen options with their values, without workload, faults and steps.
+    fn chosen_options(&self) -> impl Iterator<Item = (&str, String)> {
+        let mut names: BTreeSet<&str> = self.drawn.iter().map(String::as_str).collect();
+        names.extend(self.spec.changed_options());
+        names.retain(|name| !["workload", "faults", "step"].contains(name));
+        names.into_iter().filter_map(|name| Some((name, self.spec.text(name)?)))
+    }
+
+    pub(crate) fn is_in(&self, world: World) -> bool {
+        self.spec.world == world
+    }
+}
 
 #[derive(Serialize, Deserialize)]
 struct StoredTrial {

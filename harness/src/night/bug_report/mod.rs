@@ -15,25 +15,23 @@ use report::recorded_run::RecordedRun;
 use report::results::{Results, RunInfo};
 use report::trace::{Row, Trace};
 use report::{disk_losses, files, recorded_run, words};
-use sealed::functions;
 
 use self::clues::Clues;
 use super::finding::{Finding, Stage};
-use super::state::State;
+use super::findings::Findings;
+use super::portable;
+use crate::campaign::file_tree::{copy_file, entries};
 use crate::failure::{Failure, START};
 use crate::findings::groups::{self, Named};
 use crate::findings::kept_test::{self, KeptTest};
+use crate::run::prepare::subject::DEFAULT_SYSTEM;
 use crate::run::process::command_line;
 use crate::run::records::recorded_images;
 use crate::scenario::{Identity, Scenario};
 
-/// The folder with the files, in that of the search.
-pub(super) const FOLDER: &str = "findings";
+/// The folder with the files, in that of the night.
+pub(crate) const FOLDER: &str = "findings";
 const EXTENSIONS: [&str; 3] = ["html", "md", "toml"];
-/// Most rare functions that are named.
-const RARE_MAX: usize = 12;
-/// The greatest share of the runs that has called a rare function.
-const RARE_SHARE: f64 = 0.1;
 /// The options of a run that concern the system.
 const SETTINGS: [&str; 6] = ["settings", "snapshot-entries", "read-mode", "fsync", "shards", "bug"];
 
@@ -68,25 +66,38 @@ struct ShownRun {
     scenario: Scenario,
 }
 
-/// The name of a finding's file, below the folder of the search.
-pub(super) fn file(number: usize, extension: &str) -> String {
+/// The name of a finding's file, below the folder of the night.
+pub(crate) fn file(number: usize, extension: &str) -> String {
     format!("{FOLDER}/{number}.{extension}")
 }
 
-/// Writes the files of the findings that have changed, in the search in `root`.
-pub(super) fn write_all(root: &Path, state: &mut State) -> anyhow::Result<()> {
-    for (number, finding) in (1..).zip(&state.findings.0).filter(|(_, finding)| !finding.is_written)
-    {
-        BugReport::new(root, number, finding, state).write(root)?;
-        let unstarted = finding.folder.as_ref().filter(|_| finding.lead.check == START);
-        if let Some(scenario) = unstarted.and_then(|run| kept_test(&root.join(run), finding, state))
-        {
-            scenario.write(&root.join(file(number, "toml")))?;
+/// Writes the files of the findings that have changed, in the night in `root`.
+pub(crate) fn write_all(
+    root: &Path,
+    findings: &mut Findings,
+    rare_calls: &dyn Fn(&Trace) -> Vec<Row>,
+) -> anyhow::Result<()> {
+    for number in 1..=findings.0.len() {
+        let finding = &findings.0[number - 1];
+        if finding.is_written {
+            continue;
         }
+        let mut report = BugReport::new(root, number, finding, findings);
+        report.rare = rare_calls(&report.trace);
+        report.write(root)?;
+        let unstarted = finding.folder.as_ref().filter(|_| finding.lead.check == START);
+        let unstarted = unstarted.and_then(|run| kept_test(&root.join(run), finding, findings));
+        unstarted
+            .iter()
+            .try_for_each(|scenario| scenario.write(&root.join(file(number, "toml"))))?;
+        let command = report.run.map(|run| run.scenario).or(unstarted).map(portable_command);
+        let finding = &mut findings.0[number - 1];
+        command.into_iter().for_each(|command| finding.offer_command(command));
+        finding.is_written = true;
+        finding.lacks_page = false;
     }
-    state.findings.0.iter_mut().for_each(|finding| finding.is_written = true);
     // Findings that turned out to be one leave the last numbers.
-    let mut surplus = state.findings.0.len() + 1;
+    let mut surplus = findings.0.len() + 1;
     while root.join(file(surplus, "html")).exists() {
         for extension in EXTENSIONS {
             // A simulated finding has no scenario.
@@ -97,15 +108,34 @@ pub(super) fn write_all(root: &Path, state: &mut State) -> anyhow::Result<()> {
     Ok(())
 }
 
+fn portable_command(mut scenario: Scenario) -> String {
+    scenario.finding = None;
+    scenario.about.clear();
+    kept_test::make_relative(&mut scenario, &std::env::current_dir().unwrap_or_default());
+    portable::with_file("--scenario", &scenario.text())
+}
+
+/// Whether a path below the folder of a night is a file of a finding.
+pub(crate) fn is_own(path: &Path) -> bool {
+    let number = path.file_stem().and_then(|stem| stem.to_str()?.parse().ok());
+    number.is_some_and(|number| EXTENSIONS.iter().any(|it| path == Path::new(&file(number, it))))
+}
+
+/// Copies the files of all findings from one folder of a night to another.
+pub(crate) fn export(from: &Path, to: &Path) -> anyhow::Result<()> {
+    let files = entries(&from.join(FOLDER), std::fs::FileType::is_file).unwrap_or_default();
+    let mut own = files.iter().filter(|file| file.strip_prefix(from).is_ok_and(is_own));
+    own.try_for_each(|file| copy_file(file, from, to))
+}
+
 /// The test for the run in this folder, with the failures of all runs of the finding. A failure that has
 /// a page of its own needs an entry of its own.
-fn kept_test(folder: &Path, finding: &Finding, state: &State) -> Option<Scenario> {
+fn kept_test(folder: &Path, finding: &Finding, findings: &Findings) -> Option<Scenario> {
     let mut named = Named::default();
     named.add(std::slice::from_ref(&finding.lead));
     for seen in finding.occurrences.iter() {
         let others = || {
-            state
-                .findings
+            findings
                 .counting()
                 .filter(|other| other.needs.as_ref().is_none_or(|needs| seen.had().meet(needs)))
         };
@@ -131,28 +161,12 @@ fn kept_test(folder: &Path, finding: &Finding, state: &State) -> Option<Scenario
     Some(test.into_scenario())
 }
 
-fn rare_calls(trace: &Trace, state: &State) -> Vec<Row> {
-    let coverage = &state.corpus.function_coverage;
-    let counted = trace.calls.iter().map(|call| (coverage.count(functions::id(&call.text)), call));
-    let mut rare: Vec<_> = counted
-        .filter(|(count, _)| f64::from(*count) <= RARE_SHARE * f64::from(coverage.runs))
-        .collect();
-    rare.sort_by_key(|(count, call)| (call.text.contains(['{', '<']), *count));
-    rare.truncate(if coverage.runs == 0 { 0 } else { RARE_MAX });
-    rare.sort_by_key(|(_, call)| call.time);
-    let row = |(count, call): (u32, &Row)| Row {
-        text: format!("{} ({count} of {} runs)", call.text, coverage.runs),
-        ..call.clone()
-    };
-    rare.into_iter().map(row).collect()
-}
-
 impl ShownRun {
-    fn read(folder: &Path, finding: &Finding, state: &State) -> Option<ShownRun> {
+    fn read(folder: &Path, finding: &Finding, findings: &Findings) -> Option<ShownRun> {
         let recorded = RecordedRun::read(folder).ok()?;
         let results = recorded_run::results(folder).ok()?;
         let failure = groups::named_in(folder, &finding.lead.anywhere())?;
-        let mut scenario = kept_test(folder, finding, state)?;
+        let mut scenario = kept_test(folder, finding, findings)?;
         finding.title().clone_into(&mut scenario.about);
         let clues = Clues::new(folder, &recorded, &failure);
         Some(ShownRun { recorded, results, failure, clues, scenario })
@@ -217,10 +231,15 @@ fn settings(info: &RunInfo) -> String {
 }
 
 impl BugReport<'_> {
-    fn new<'a>(root: &Path, number: usize, finding: &'a Finding, state: &State) -> BugReport<'a> {
+    fn new<'a>(
+        root: &Path,
+        number: usize,
+        finding: &'a Finding,
+        findings: &Findings,
+    ) -> BugReport<'a> {
         let shown = finding.smallest();
         let folder = shown.folder.as_ref().map(|folder| root.join(folder));
-        let mut run = folder.as_ref().and_then(|folder| ShownRun::read(folder, finding, state));
+        let mut run = folder.as_ref().and_then(|folder| ShownRun::read(folder, finding, findings));
         let trace = folder.as_deref().and_then(Trace::read).unwrap_or_default();
         let here = std::env::current_dir().unwrap_or_default();
         let scenario_file = here.join(root).join(file(number, "toml"));
@@ -254,11 +273,12 @@ impl BugReport<'_> {
             number,
             finding,
             shown,
-            system: version.unwrap_or_else(|| state.system.clone()),
+            system: version
+                .unwrap_or_else(|| finding.system().unwrap_or(DEFAULT_SYSTEM).to_owned()),
             facts,
             run,
             scenario_file,
-            rare: rare_calls(&trace, state),
+            rare: Vec::new(),
             trace,
         }
     }
@@ -317,7 +337,7 @@ impl BugReport<'_> {
             .to_owned();
         };
         if self.has_harness_image() {
-            return "Run the command in the folder of the search. It repeats the run exactly, in the image that made it.".to_owned();
+            return "Run the command in the folder of the night. It repeats the run exactly, in the image that made it.".to_owned();
         }
         let mut text = format!("Save the scenario as {}.toml. ", self.number);
         text += match self.finding.progress() {

@@ -1,0 +1,148 @@
+//! The systems that the cases of a suite test, and all that follows from their descriptions.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use nemesis::fault::{FaultKind, Requirement, fault_kind, is_all, parse_faults};
+use platform::{FabricChoice, PlatformChoice};
+
+use super::definition::Case;
+use super::record::Skipped;
+use crate::campaign::machine::Machine;
+use crate::findings::accepted::{Accepted, AcceptedFile};
+use crate::findings::isolate::Baseline;
+use crate::night::controls::Controlled;
+use crate::night::portable;
+use crate::night::untested::Untested;
+use crate::run::RunSpec;
+use crate::run::prepare::fit::missing_fault;
+use crate::run::prepare::subject::Subject;
+use crate::scenario::Scenario;
+use crate::usage::BadUsage;
+
+/// By the options `system` and `adapter`.
+pub(super) struct Systems(BTreeMap<(String, Option<PathBuf>), Subject>);
+
+impl Systems {
+    /// Fails for a faulty description. The runs report a system that this build lacks.
+    pub(super) fn read(cases: &[Case], out: &Path) -> Result<Systems, BadUsage> {
+        let mut all = BTreeMap::new();
+        for Case { spec, .. } in cases {
+            if let Entry::Vacant(new) = all.entry((spec.system.clone(), spec.adapter.clone())) {
+                match Subject::resolve(&spec.system, spec.adapter.as_deref(), out) {
+                    Err(_) if spec.adapter.is_none() => continue,
+                    subject => new.insert(subject?),
+                };
+            }
+        }
+        Ok(Systems(all))
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = &Subject> {
+        self.0.values()
+    }
+
+    pub(super) fn of(&self, spec: &RunSpec) -> Option<&Subject> {
+        self.0.get(&(spec.system.clone(), spec.adapter.clone()))
+    }
+
+    /// Whether a case runs on a cluster that the harness does not start.
+    pub(super) fn has_external(&self) -> bool {
+        self.all().any(|it| it.description.external.is_some())
+    }
+
+    pub(super) fn accepted(&self, file: &AcceptedFile) -> Result<Accepted, BadUsage> {
+        let file = self.all().fold(file.clone(), |file, it| file.or_beside(it.adapter.as_deref()));
+        self.all().try_fold(file.read()?, |all, it| all.and_documented(&it.description))
+    }
+
+    /// Takes out the cases that the machine cannot make, and notes what it lacks.
+    pub(super) fn fit_to(
+        &self,
+        machine: &Machine,
+        cases: &mut Vec<Case>,
+        untested: &mut Untested,
+    ) -> Vec<Skipped> {
+        let impossible = cases.extract_if(.., |Case { spec, .. }| {
+            let Some(Subject { description, .. }) = self.of(spec) else { return false };
+            if !untested.check_run(machine, spec, description) {
+                return true;
+            }
+            let mut kinds = faults(spec);
+            // `all` asks for the kinds that the chosen platform has, and uses those that are left.
+            let needs_each = !is_all(&kinds);
+            if !needs_each
+                && (spec.platform == PlatformChoice::Loopback
+                    || spec.fabric == FabricChoice::Iptables)
+            {
+                return false;
+            }
+            kinds.retain(|kind| {
+                missing_fault(description, kind).is_none()
+                    && !untested.check_fault(machine, spec, kind)
+            });
+            needs_each && !kinds.is_empty()
+        });
+        impossible
+            .map(|case| Skipped {
+                case: case.record.id,
+                reason: "this machine cannot make it".to_owned(),
+            })
+            .collect()
+    }
+
+    /// Experiments use only the faults and the values of settings that the suite has.
+    pub(super) fn baselines(&self, cases: &[Case]) -> BTreeMap<&'static str, Baseline> {
+        let baseline = |subject: &Subject| {
+            let is_own =
+                |spec: &&RunSpec| self.of(spec).is_some_and(|it| it.name() == subject.name());
+            let own = || cases.iter().map(|case| &case.spec).filter(is_own);
+            let mut baseline = Baseline::new(&subject.description);
+            baseline.restrict_faults(&Vec::from_iter(own().flat_map(faults).map(|kind| kind.name)));
+            let used = BTreeSet::from_iter(own().flat_map(|spec| baseline.settings_of(spec)));
+            for (name, _) in &used {
+                let values = used.iter().filter(|it| it.0 == *name).map(|it| it.1.as_str());
+                baseline.restrict(name, &Vec::from_iter(values));
+            }
+            (subject.name(), baseline)
+        };
+        self.all().map(baseline).collect()
+    }
+
+    /// The groups of these cases that share their controls.
+    pub(super) fn controlled<'a>(
+        &self,
+        cases: impl Iterator<Item = &'a Case>,
+    ) -> Vec<Controlled<'_>> {
+        let mut groups = BTreeMap::new();
+        for (spec, subject) in cases.filter_map(|case| Some((&case.spec, self.of(&case.spec)?))) {
+            let system = spec
+                .text("adapter")
+                .map_or(subject.name().to_owned(), |path| portable::relative(&path));
+            let parts = [system, spec.world.to_string()].into_iter().chain(spec.settings.clone());
+            let setting = Vec::from_iter(parts).join(", ");
+            let new = Controlled {
+                system: &subject.description,
+                setting: setting.clone(),
+                specs: Vec::new(),
+                tests_disks: false,
+            };
+            let group = groups.entry(setting).or_insert(new);
+            group.specs.push(subject.applied_to(spec.clone()));
+            group.tests_disks |= faults(spec).iter().any(|kind| {
+                kind.requirements.contains(&Requirement::Disk) || **kind == nemesis::faults::WIPE
+            });
+        }
+        groups.into_values().collect()
+    }
+}
+
+/// The kinds of fault that a run asks for. The run itself reports wrong names.
+fn faults(spec: &RunSpec) -> Vec<&'static FaultKind> {
+    let scenario = spec.scenario.as_deref().and_then(|path| Scenario::read(path).ok());
+    let drawn = parse_faults(&spec.faults).ok().filter(|_| spec.scenario.is_none());
+    let ending = crate::run::prepare::resolved::ending(spec).ok().flatten();
+    let steps = scenario.iter().flat_map(|it| &it.steps).chain(&spec.steps).chain(&ending);
+    drawn.into_iter().flatten().chain(steps.flat_map(|step| fault_kind(&step.fault))).collect()
+}
