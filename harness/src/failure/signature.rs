@@ -5,7 +5,7 @@ use std::fmt;
 use platform::output;
 use serde::{Deserialize, Serialize};
 
-use super::{NOT_LINEARIZABLE, RECOVERY, REPLICAS, SPIN, STALE_READ, START};
+use super::{COMMANDS, NOT_LINEARIZABLE, RECOVERY, REPLICAS, SPIN, STALE_READ, START};
 
 /// In a file that people edit, this stands for any text.
 pub(crate) const ANY: &str = "{any}";
@@ -93,6 +93,19 @@ impl Signature {
         (self.check.is_empty() || matches(&self.check, &seen.check))
             && (self.workload.is_none() || fits(&self.workload, &seen.workload))
             && self.details().into_iter().zip(seen.details()).all(|(own, seen)| fits(own, seen))
+    }
+
+    /// Whether the failures share a row of a night; this accepts nothing. The messages of one test command
+    /// may differ in one word of several, such as a random name.
+    pub(crate) fn resembles(&self, seen: &Signature) -> bool {
+        let [own, other] = [self, seen]
+            .map(|it| Vec::from_iter(it.message.iter().flat_map(|text| text.split(' '))));
+        let is_alike = self.check == COMMANDS
+            && own.len() > 2
+            && own.len() == other.len()
+            && own.iter().zip(&other).filter(|(own, other)| own != other).count() == 1;
+        let message = if is_alike { &seen.message } else { &self.message };
+        Signature { message: message.clone(), ..self.anywhere() }.names(seen)
     }
 
     fn details(&self) -> [&Option<String>; 6] {

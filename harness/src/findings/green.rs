@@ -1,7 +1,8 @@
 //! The meaning of a run for its case or its workloads, and the count of those meanings. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use nemesis::FaultClass;
 use platform::output;
 use report::exit_code::Exit;
 use report::words;
@@ -89,6 +90,8 @@ pub(crate) struct Account {
     expected: u64,
     /// The runs whose cluster did not start.
     unstarted: u64,
+    /// The classes of fault in its runs with a verdict.
+    pub(crate) faults: BTreeSet<FaultClass>,
     /// The reason and the command of an undecided run, or else of the latest run without a verdict.
     pub(crate) reason: String,
     pub(crate) command: String,
@@ -113,7 +116,7 @@ impl Account {
 
     /// Whether a cluster has served its load, and the run has had a verdict.
     pub(crate) fn is_tested(&self) -> bool {
-        self.valid > 0 || self.failed + self.expected > self.unstarted
+        self.valid > 0 || self.failed > self.unstarted
     }
 
     fn join(&mut self, other: Account) {
@@ -129,6 +132,7 @@ impl Account {
         self.refused += other.refused;
         self.expected += other.expected;
         self.unstarted += other.unstarted;
+        self.faults.extend(other.faults);
     }
 }
 
@@ -156,6 +160,10 @@ impl Ledger {
                 refused: matches!(standing, Standing::Refused(_)).into(),
                 expected: (case.is_some() && matches!(standing, Standing::Spoiled(_))).into(),
                 unstarted: run.failures.iter().any(|failure| failure.check == START).into(),
+                faults: match standing {
+                    Standing::Valid | Standing::Failed => run.conditions.had.faults.clone(),
+                    _ => BTreeSet::new(),
+                },
                 reason: reason.to_owned(),
                 command: command.to_owned(),
             });

@@ -20,13 +20,19 @@ pub(crate) struct Group {
     pub(crate) others: Vec<Failure>,
 }
 
-/// All wrong data is one group, and so is each crash with the exit that it caused. A failed recovery
-/// goes with the first exit. Every other failure stands alone.
+/// All wrong data is one group, and so is each crash with its exit and the lines between them.
+/// A failed recovery goes with the first exit. Every other failure stands alone.
 pub(crate) fn groups(mut failures: Vec<Failure>) -> Vec<Group> {
     failures.sort_by_key(|failure| rank(&failure.signature));
     let mut groups: Vec<Group> = Vec::new();
+    let exits = Vec::from_iter(failures.iter().filter(|it| it.signature.ended.is_some()).cloned());
     for failure in failures {
-        match groups.iter_mut().find(|group| group.takes(&failure.signature)) {
+        let takes = |group: &&mut Group| {
+            group.takes(&failure.signature)
+                || group.has_exit_after(&failure)
+                || is_last_word(&failure, &group.lead, &exits)
+        };
+        match groups.iter_mut().find(takes) {
             Some(group) => group.others.push(failure),
             None => groups.push(Group { lead: failure, others: Vec::new() }),
         }
@@ -75,6 +81,20 @@ fn announces(line: &Signature, crash: &Signature) -> bool {
         && fields().is_some_and(|fields| fields.starts_with([';', ':']))
 }
 
+/// Whether a node has logged this plain line after the report of a crash that ended the node.
+fn is_last_word(line: &Failure, crash: &Failure, exits: &[Failure]) -> bool {
+    let is_its_exit = |exit: &Failure| {
+        exit.node == crash.node
+            && crash.signature == Signature { ended: None, ..exit.signature.clone() }
+    };
+    line.node == crash.node
+        && line.signature.location.is_none()
+        && line.signature.ended.is_none()
+        && crash.log_offset.is_some()
+        && line.log_offset > crash.log_offset
+        && exits.iter().any(is_its_exit)
+}
+
 impl Group {
     pub(crate) fn signatures(&self) -> Vec<Signature> {
         [&self.lead]
@@ -82,6 +102,18 @@ impl Group {
             .chain(&self.others)
             .map(|failure| failure.signature.clone())
             .collect()
+    }
+
+    /// Whether its node has ended with the signal of this child process, as a shell does.
+    fn has_exit_after(&self, child: &Failure) -> bool {
+        let is_its_exit = |exit: &Failure| {
+            exit.node == child.node
+                && exit.signature.name.is_none()
+                && exit.signature.ended == child.signature.ended
+        };
+        child.signature.check == CRASH
+            && child.signature.name.is_some()
+            && [&self.lead].into_iter().chain(&self.others).any(is_its_exit)
     }
 
     fn takes(&self, other: &Signature) -> bool {
@@ -135,6 +167,26 @@ impl Named {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_line_between_a_panic_and_its_exit_goes_with_the_panic() {
+        let panic = "check = 'crash', message = 'x', location = 'a.rs'";
+        let at = |fields: &str, offset| Failure {
+            log_offset: Some(offset),
+            ..Failure::new(Signature::example(fields), None, String::new())
+        };
+        let count = |offset, has_exit: bool| {
+            let exit = has_exit.then(|| at(&format!("{panic}, ended = 'SIGABRT'"), 5));
+            groups(
+                [at(panic, 5), at("check = 'crash', message = 'stopping'", offset)]
+                    .into_iter()
+                    .chain(exit)
+                    .collect(),
+            )
+            .len()
+        };
+        assert_eq!([count(9, true), count(1, true), count(9, false)], [1, 2, 2]);
+    }
 
     #[test]
     fn a_failed_recovery_goes_only_with_a_node_that_exited() {

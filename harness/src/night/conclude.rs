@@ -14,6 +14,8 @@ use crate::findings::green::RETRIES_MAX;
 
 /// Most cases that a sentence names.
 const SUBJECTS_MAX: usize = 5;
+/// Most characters of each name. The name of a case includes its steps.
+const NAME_MAX: usize = 100;
 
 impl Judge {
     pub(crate) fn conclude(&self, is_finished: bool, merged: Option<&Merged>) -> Conclusion {
@@ -151,6 +153,11 @@ impl Judge {
                 total: self.acceptance.totals(&self.findings, self.runs),
                 ..Note::new("accepted", "Accepted findings", accepted)
             },
+            Note::new(
+                "mixed commits",
+                "The shards ran on different commits",
+                self.history.mixed_commits.iter().cloned().collect(),
+            ),
             Note::new("waived", "Waived", self.untested.waived.iter().cloned().collect()),
             Note::new("no verdict", "Runs without a verdict", self.unjudged.lines()),
             Note::new("controls", "Controls", self.controls.lines()),
@@ -198,7 +205,12 @@ fn of_finding(number: usize, finding: &Finding) -> Item {
 
 /// Such as `register kill; set kill`. The names may have commas.
 fn names(item: &Item) -> String {
-    let mut names = Vec::from_iter(item.subjects.iter().take(SUBJECTS_MAX).cloned());
+    let mut names = Vec::from_iter(
+        item.subjects
+            .iter()
+            .take(SUBJECTS_MAX)
+            .map(|name| words::shorten(name, NAME_MAX).to_string()),
+    );
     let more = item.subjects.len() - names.len();
     names.extend((more > 0).then(|| format!("{more} more")));
     names.join("; ")

@@ -163,12 +163,17 @@ impl Finding {
         }
         let mut all = Vec::new();
         for (label, failures) in by_entry {
-            let mut groups = groups::groups(failures);
-            if label.is_some() {
-                let rest = groups.split_off(1);
-                groups[0].others.extend(
-                    rest.into_iter().flat_map(|group| [group.lead].into_iter().chain(group.others)),
-                );
+            let mut groups: Vec<Group> = Vec::new();
+            for group in groups::groups(failures) {
+                let takes = |known: &&mut Group| {
+                    label.is_some() || known.lead.signature.resembles(&group.lead.signature)
+                };
+                match groups.iter_mut().find(takes) {
+                    Some(known) => {
+                        known.others.extend([group.lead].into_iter().chain(group.others))
+                    }
+                    None => groups.push(group),
+                }
             }
             all.extend(
                 groups
@@ -498,14 +503,17 @@ impl Finding {
     /// Whether this failure leads one of its runs, in any workload.
     pub(crate) fn is_about(&self, failure: &Signature) -> bool {
         let leads = self.occurrences.iter().filter_map(|seen| seen.own.first());
-        [&self.lead].into_iter().chain(leads).any(|lead| lead.anywhere().names(failure))
+        [&self.lead].into_iter().chain(leads).any(|lead| lead.resembles(failure))
     }
 
     /// Whether it is probably the defect of a finding of another night.
     pub(crate) fn is_same_defect(&self, other: &Finding) -> bool {
+        // A failed recovery follows many crashes, and so does not link a hang to them.
+        let includes =
+            |one: &Finding, lead: &Signature| lead.check != RECOVERY && one.occurrences.has(lead);
         let has_same_failure = self.is_about(&other.lead)
-            || self.occurrences.has(&other.lead)
-            || other.occurrences.has(&self.lead);
+            || includes(self, &other.lead)
+            || includes(other, &self.lead);
         // Wrong data says less about its cause than the words of a crash do.
         let has_same_trigger = self.explains(other) && other.explains(self);
         let has_same_subject = self.subjects().any(|own| other.subjects().any(|it| it == own));

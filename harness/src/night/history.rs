@@ -1,5 +1,6 @@
 //! Tells new failures from ongoing and gone failures, by the nights before. No exit code depends on that.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use platform::short_command;
@@ -9,6 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::finding::Finding;
 use super::item::{Age, Item, Kind, Status};
 use super::judge::Judge;
+use crate::failure::Needs;
+use crate::findings::green::Account;
 
 /// Most earlier nights that are compared. A failure carries its commits from night to night.
 pub(crate) const NIGHTS_MAX: usize = 7;
@@ -20,6 +23,9 @@ pub(crate) struct History {
     pub(crate) commit: Option<String>,
     /// The failures of earlier nights that this night lacks.
     absent: Vec<Absent>,
+    /// The commits of the shards of a merged night, if they differ.
+    #[serde(default)]
+    pub(super) mixed_commits: BTreeSet<String>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -36,6 +42,14 @@ pub(crate) fn current_commit() -> Option<String> {
 }
 
 impl History {
+    pub(super) fn join(&mut self, other: History) {
+        if let (Some(own), Some(other)) = (&self.commit, other.commit)
+            && *own != other
+        {
+            self.mixed_commits.extend([own.clone(), other]);
+        }
+    }
+
     pub(super) fn items(&self) -> impl Iterator<Item = Item> {
         self.absent.iter().cloned().map(|Absent { title, age, command }| Item {
             age: Some(age),
@@ -109,13 +123,36 @@ impl Judge {
         self.findings.0.iter().find(|own| own.is_same_defect(other))
     }
 
-    /// Whether this night has judged a case or a workload in which the night `owner` had the finding.
+    /// Whether this night could have shown a finding of the night `owner`.
     fn has_tested(&self, finding: &Finding, owner: &Judge) -> bool {
         // An experiment or a simulation belongs to no case.
         let is_asked = |subject: &&str| owner.accounts().any(|(name, _)| name == subject);
         let subjects = Vec::from_iter(finding.subjects().filter(is_asked));
+        // A lost write hides a stale read, for example.
+        let may_be_hidden = |name: &str| {
+            finding.lead.is_of_data()
+                && self
+                    .findings
+                    .counting()
+                    .any(|other| other.lead.is_of_data() && other.subjects().any(|it| it == name))
+        };
+        // A case has its faults, but a search draws them.
+        let has_trigger = |account: &Account| {
+            let had = Needs { faults: account.faults.clone(), ..Needs::default() };
+            let mut runs = finding.occurrences.iter().peekable();
+            runs.peek().is_none()
+                || runs.any(|seen| {
+                    seen.case.is_some()
+                        || had.meet_faults(
+                            &finding.needs.as_ref().unwrap_or(&seen.run.conditions.had).faults,
+                        )
+                })
+        };
         self.accounts().any(|(name, account)| {
-            account.is_tested() && (subjects.is_empty() || subjects.contains(&name.as_str()))
+            account.is_tested()
+                && (subjects.is_empty() || subjects.contains(&name.as_str()))
+                && (account.valid > 0 || !may_be_hidden(name))
+                && has_trigger(account)
         })
     }
 }

@@ -273,6 +273,7 @@ impl Judge {
         self.has_own_load |= other.has_own_load;
         self.fails_unreached |= other.fails_unreached;
         self.untested.join(other.untested);
+        self.history.join(other.history);
     }
 
     /// Gives the merged night the files of the runs of its findings.

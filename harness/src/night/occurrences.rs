@@ -63,8 +63,7 @@ impl Occurrences {
     }
 
     pub(crate) fn has(&self, failure: &Signature) -> bool {
-        let wanted = failure.anywhere();
-        self.iter().flat_map(|seen| &seen.own).any(|own| wanted.names(own))
+        self.iter().flat_map(|seen| &seen.own).any(|own| failure.resembles(own))
     }
 
     /// A run keeps its folder if it has a new failure, or if it lacks a fault of each run that is kept.

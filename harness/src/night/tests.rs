@@ -180,6 +180,59 @@ fn a_failure_keeps_its_commits_until_its_case_passes() {
 }
 
 #[test]
+fn a_failure_is_gone_only_if_tonight_could_have_shown_it() {
+    use Status::{Gone, New, NotRun};
+    let search = |run: Evidence| {
+        let mut judge = Judge::default();
+        take(&mut judge, &Purpose::Drawn(Box::default(), Faults::Required), "1", &run);
+        judge
+    };
+    let case = |failures| suite(&[("a", run(failures))]);
+    let crash = ["check = 'crash', ended = 'SIGABRT'", DOWN];
+    for (before, mut tonight, expected) in [
+        (case(&crash), case(&[DOWN]), &[New, Gone][..]),
+        (case(&[DOWN]), case(&crash), &[New, Gone]),
+        (case(&["anomaly = 'G1a'"]), case(&[LOST]), &[New, NotRun]),
+        (case(&[LOST]), case(&[READ_ONLY]), &[NotRun]),
+        (search(run(&[PANIC])), search(Evidence::example(&["pause"], &[])), &[NotRun]),
+        (search(run(&[PANIC])), search(run(&[])), &[Gone]),
+    ] {
+        tonight.compare("2", [("1", &before)].into_iter());
+        let items = tonight.conclude(true, None).items;
+        assert_eq!(
+            Vec::from_iter(items.into_iter().filter_map(|it| Some(it.age?.status))),
+            expected
+        );
+    }
+}
+
+#[test]
+fn one_defect_with_several_messages_has_one_row() {
+    let runs_of_rows = |failures: &[&str]| {
+        Vec::from_iter(
+            suite(&[("a", run(failures))]).conclude(true, None).items.iter().map(|it| it.runs),
+        )
+    };
+    let [one, similar, other] = ["missing user xq", "missing user zv", "sum is wrong"]
+        .map(|text| format!("check = 'commands', name = 'audit', message = '{text}'"));
+    assert_eq!(runs_of_rows(&[&one, &similar, &other]), [1, 1]);
+    let child = "check = 'crash', ended = 'SIGSEGV', name = 'db'";
+    assert_eq!(runs_of_rows(&["check = 'crash', ended = 'SIGSEGV'", child]), [1]);
+    assert_eq!(runs_of_rows(&["check = 'crash', ended = 'SIGABRT'", child]), [1, 1]);
+}
+
+#[test]
+fn a_merged_night_names_the_different_commits_of_its_shards() {
+    let [mut whole, other] = ["a1", "b2"].map(|commit| {
+        let mut shard = suite(&[("a", run(&[]))]);
+        shard.history.commit = Some(commit.to_owned());
+        shard
+    });
+    whole.join(other);
+    assert!(whole.conclude(true, None).notes.iter().any(|note| note.lines == ["a1", "b2"]));
+}
+
+#[test]
 fn the_words_of_a_system_stay_in_their_cell() {
     let words = "a|b\n</td><script>`\u{1b}".to_owned();
     let item = Item {

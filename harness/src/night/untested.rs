@@ -92,6 +92,15 @@ impl Untested {
         })
     }
 
+    /// The item for a kind of fault that the user has named, and that was tried in vain.
+    pub(crate) fn idle_fault(&self, kind: &str, reason: &str) -> Option<Item> {
+        self.gap(
+            kind,
+            format!("{kind} never acted: {reason}"),
+            "change the load or the description",
+        )
+    }
+
     /// The item for a gap; none if the user has waived it.
     pub(super) fn gap(&self, waiver: &str, title: String, remedy: &str) -> Option<Item> {
         let hint =

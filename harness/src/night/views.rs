@@ -7,7 +7,7 @@ use maud::{Markup, html};
 use platform::output::one_line;
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use report::exit_code::Exit;
-use report::html::{verdict_class, verdict_mark};
+use report::html::{verdict_class, verdict_mark, words_apart};
 use report::words;
 
 use super::bug_report;
@@ -111,7 +111,7 @@ impl Item {
                 }
             }
             @for cell in self.short_cells() { td { (cell) } }
-            td.repeat { @if let Some(command) = &self.command { code tabindex="0" { (command) } } }
+            td.repeat { @if let Some(command) = &self.command { code tabindex="0" { (words_apart(command)) } } }
         } }
     }
 

@@ -175,8 +175,12 @@ impl Coverage {
 
     /// False for a fault that this system or machine does not seem to have.
     pub(super) fn is_usable(&self, kind: &str) -> bool {
-        self.met.contains_key(kind)
-            || self.skipped.get(kind).is_none_or(|(runs, _)| *runs < SKIPS_MAX)
+        self.why_unusable(kind).is_none()
+    }
+
+    pub(super) fn why_unusable(&self, kind: &str) -> Option<&str> {
+        let (runs, reason) = self.skipped.get(kind)?;
+        (*runs >= SKIPS_MAX && !self.met.contains_key(kind)).then_some(reason)
     }
 
     fn has_met(&self, kind: &str, other: &str) -> bool {

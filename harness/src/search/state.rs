@@ -138,7 +138,17 @@ impl State {
     }
 
     pub(super) fn conclusion(&self) -> Conclusion {
-        self.judge.conclude(!self.is_unfinished, self.merged.as_ref()).without_code_3()
+        let mut conclusion =
+            self.judge.conclude(!self.is_unfinished, self.merged.as_ref()).without_code_3();
+        // A failure may be the reason why a fault found no target.
+        if conclusion.tally().exit() == Exit::Valid {
+            let named = self.scope.faults.iter().flatten();
+            let idle = named.filter_map(|kind| {
+                self.judge.untested.idle_fault(kind, self.corpus.coverage.why_unusable(kind)?)
+            });
+            conclusion.items.splice(..0, idle);
+        }
+        conclusion
     }
 
     /// Its result in a few words.

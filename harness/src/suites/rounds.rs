@@ -8,9 +8,15 @@ use super::record::NightRecord;
 use crate::campaign::jobs::Job;
 use crate::campaign::seeds::{SEEDS, conclusive_seed};
 
+/// Most characters of a case in the name of a folder, which has at most 255 with the seed and a suffix.
+const NAME_MAX: usize = 200;
+
 fn job(case: &Case, seed: u64) -> Job {
     let id = &case.record.id;
-    let name = id.replace(|sign: char| !sign.is_ascii_alphanumeric() && sign != '-', "_");
+    let mut name = id.replace(|sign: char| !sign.is_ascii_alphanumeric() && sign != '-', "_");
+    if name.len() > NAME_MAX {
+        name = format!("{}-{:x}", &name[..NAME_MAX / 2], stream(0, id));
+    }
     let mut job = Job::new(id, case.spec.clone(), seed, format!("{name}-{seed}"));
     if case.record.has_option("seed") {
         job.spec.seed = case.spec.seed;
@@ -90,6 +96,16 @@ mod tests {
                 (0..).zip(&jobs).any(|(seed, job)| !is_conclusive(job, seed)),
                 "not every seed would do"
             );
+        }
+    }
+
+    #[test]
+    fn cases_with_long_names_get_distinct_folders() {
+        let folder = tempfile::tempdir().unwrap();
+        for end in ["a", "b"] {
+            let mut case = Case::new(case("register", "kill")).unwrap();
+            case.record.id = "--step=kill ".repeat(40) + end;
+            std::fs::create_dir(folder.path().join(job(&case, 1).slot)).unwrap();
         }
     }
 

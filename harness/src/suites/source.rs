@@ -87,7 +87,7 @@ impl Source for Cases<'_> {
     fn learn(&mut self, ended: &EndedJob, _: Option<&Standing>) -> anyhow::Result<bool> {
         let EndedJob { job, evidence, .. } = ended;
         let mut run = RunRecord { remaining: evidence.failures.clone(), ..ended.record.clone() };
-        if let Some(issue) = self.entry {
+        if let Some(issue) = self.entry.take() {
             let case = CaseRecord::new(
                 &job.spec.workload,
                 "scenario",

@@ -217,7 +217,7 @@ impl ActiveFault for ActiveOnDisks {
         for (&node, (disk, before)) in &self.disks {
             let done = disk.counters().since(*before);
             let has_crashed = context.holds.was_taken_over(context.index, node);
-            let healed = if has_crashed && context.held().contains(&node) {
+            let healed = if belongs_to_other_fault(node, context) {
                 // A probe could meet the disk while a power loss mounts it again.
                 Ok(format!("{node} is down by another fault"))
             } else {
@@ -280,6 +280,10 @@ fn end_deadline(context: &FaultContext<'_>) -> Instant {
     starts.map(|start| start - HEAL_MARGIN).fold(now + END_PATIENCE, Instant::min)
 }
 
+fn belongs_to_other_fault(node: NodeId, context: &FaultContext<'_>) -> bool {
+    context.holds.was_taken_over(context.index, node) && context.held().contains(&node)
+}
+
 /// Starts a node that gave up on its disk by the deadline. Returns a description of its exit.
 fn bring_back(
     node: NodeId,
@@ -297,6 +301,10 @@ fn bring_back(
         std::thread::sleep(LOOK_AGAIN);
     }
     match process.state(node) {
+        // A kill may have come during the wait.
+        _ if belongs_to_other_fault(node, context) => {
+            Ok(format!("{node} is down by another fault"))
+        }
         ProcessState::Gone { status: Some(status) }
             if status == EXIT_STORAGE
                 || (failures > 0 && context.control.gives_up_with(status)) =>

@@ -79,7 +79,9 @@ impl Spares {
             && !run.setup.as_ref().is_some_and(lacks_room_for_spares)
             // Its generator may count on one open operation for each worker.
             && !combined::is_added(part.workload)
-            && !holds_session(part);
+            && !holds_session(part)
+// Its search tries all orders of the open writes, and does not finish the 20 that a slow node collects.
+&& part.expectations().iter().all(|it| it.model != "multi-register");
         let scaled = |cheap: Allowance| {
             let scale = |count: usize| count * CHEAP_CLIENTS / run.concurrency.max(CHEAP_CLIENTS);
             let scaled =
@@ -144,6 +146,7 @@ mod tests {
             "--workload=lock",
             "--workload=lock-set",
             "--workload=log",
+            "--workload=multi-register",
             "--workload=watch",
         ] {
             assert_eq!(write_burst(options), None, "{options}");

@@ -135,6 +135,8 @@ pub struct Cluster {
     lives: Mutex<BTreeMap<NodeId, restarts::Life>>,
     /// Held while a policy starts a node, because several threads follow the policies.
     restarting: Mutex<()>,
+    /// For each node, the number of exits with an error after which its policy has started it.
+    covered_exits: Mutex<BTreeMap<NodeId, u64>>,
     /// The nodes whose first start is not complete, each with the reason.
     starting: Mutex<BTreeMap<NodeId, String>>,
     /// The nodes that had finished when the first fault began.
@@ -179,6 +181,7 @@ impl Cluster {
             known_positions: Mutex::default(),
             lives: Mutex::default(),
             restarting: Mutex::default(),
+            covered_exits: Mutex::default(),
             starting: Mutex::default(),
             finished_before_faults: OnceLock::new(),
             runtime,

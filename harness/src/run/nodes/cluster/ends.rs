@@ -1,9 +1,10 @@
-//! The check `ends`: whether the services that have ended with status 0 were meant to.
+//! The check `ends`: whether the services that have ended without a crash were meant to.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
 use platform::NodeId;
+use report::words;
 use systems::Adapter;
 use workloads::checker::{Check, Verdict};
 
@@ -12,6 +13,15 @@ use super::Cluster;
 impl Cluster {
     fn finished(&self) -> BTreeSet<NodeId> {
         self.nodes.iter().copied().filter(|node| self.has_finished(*node)).collect()
+    }
+
+    fn report_covered_exits(&self) -> Option<Check> {
+        let exits = Vec::from_iter(self.covered_exits.lock().iter().map(|(&node, &count)| {
+            format!("{node} of {} ({})", self.service_of(node).name, words::counted(count, "time"))
+        }));
+        let summary =
+            format!("restarted by policy after an exit with an error: {}", exits.join(", "));
+        (!exits.is_empty()).then(|| Check::new(crate::failure::ENDS, Verdict::Valid, summary))
     }
 
     pub(super) fn note_fault(&self) {
@@ -27,7 +37,10 @@ impl Cluster {
         };
         let finished = self.finished().into_iter().map(|node| (node, follows_fault(node)));
         let doubts = description.doubtful_ends(&finished.collect()).await;
-        (!doubts.is_empty()).then(|| Check {
+        if doubts.is_empty() {
+            return self.report_covered_exits();
+        }
+        Some(Check {
             reason: Some(doubts.join("; ")),
             ..Check::new(crate::failure::ENDS, Verdict::Unknown, "a server may be gone".to_owned())
         })

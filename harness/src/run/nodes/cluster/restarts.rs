@@ -94,6 +94,9 @@ impl Cluster {
             let started = Instant::now();
             let failing_since = (status != 0).then(|| self.failing_since(node).unwrap_or(started));
             self.start_node(node)?;
+            if status != 0 {
+                *self.covered_exits.lock().entry(node).or_default() += 1;
+            }
             let life = Life {
                 started,
                 cause: Cause::Exit { status },
