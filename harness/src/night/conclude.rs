@@ -16,6 +16,8 @@ use crate::findings::green::RETRIES_MAX;
 const SUBJECTS_MAX: usize = 5;
 /// Most characters of each name. The name of a case includes its steps.
 const NAME_MAX: usize = 100;
+/// Most further failures in the row of a finding.
+const FAILURES_MAX: usize = 12;
 
 impl Judge {
     pub(crate) fn conclude(&self, is_finished: bool, merged: Option<&Merged>) -> Conclusion {
@@ -195,7 +197,10 @@ fn of_finding(number: usize, finding: &Finding) -> Item {
     item.reasons
         .extend((!item.subjects.is_empty()).then(|| format!("found with {}", names(&item))));
     item.reasons.extend(finding.trigger());
-    item.reasons.extend(finding.also.keys().map(|failure| format!("also {failure}")));
+    item.reasons
+        .extend(finding.also.keys().take(FAILURES_MAX).map(|failure| format!("also {failure}")));
+    let more = finding.also.len().saturating_sub(FAILURES_MAX);
+    item.reasons.extend((more > 0).then(|| format!("and {more} more")));
     item.reasons.extend(
         finding.further_plans.iter().map(|(command, summary)| format!("also {summary}: {command}")),
     );

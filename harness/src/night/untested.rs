@@ -97,7 +97,7 @@ impl Untested {
         self.gap(
             kind,
             format!("{kind} never acted: {reason}"),
-            "change the load or the description",
+            "remove that cause, or allow more runs",
         )
     }
 

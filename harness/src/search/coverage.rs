@@ -175,12 +175,14 @@ impl Coverage {
 
     /// False for a fault that this system or machine does not seem to have.
     pub(super) fn is_usable(&self, kind: &str) -> bool {
-        self.why_unusable(kind).is_none()
+        self.met.contains_key(kind)
+            || self.skipped.get(kind).is_none_or(|(runs, _)| *runs < SKIPS_MAX)
     }
 
-    pub(super) fn why_unusable(&self, kind: &str) -> Option<&str> {
-        let (runs, reason) = self.skipped.get(kind)?;
-        (*runs >= SKIPS_MAX && !self.met.contains_key(kind)).then_some(reason)
+    /// The reason, if a kind of fault was tried and has never acted.
+    pub(super) fn why_idle(&self, kind: &str) -> Option<&str> {
+        let (_, reason) = self.skipped.get(kind)?;
+        (!self.met.contains_key(kind)).then_some(reason)
     }
 
     fn has_met(&self, kind: &str, other: &str) -> bool {
@@ -213,6 +215,28 @@ mod tests {
     use report::fixtures::fault;
 
     use super::*;
+
+    #[test]
+    fn a_named_fault_that_never_acts_fails_the_search_unless_it_is_waived() {
+        use super::super::state::State;
+
+        let code = |state: &State| state.conclusion().tally().exit_code();
+        let mut state = State::new("db".to_owned(), None, 0);
+        state.is_unfinished = false;
+        state.judge.count(
+            None,
+            &Default::default(),
+            &crate::failure::Evidence::example(&["kill"], &[]),
+            &[],
+            false,
+        );
+        state.corpus.coverage.add("set", &[fault("wipe", FaultOutcome::Indeterminate)], &[], &[]);
+        assert_eq!(code(&state), 0);
+        state.scope.faults = Some(vec!["kill".to_owned(), "wipe".to_owned()]);
+        assert_eq!(code(&state), 2);
+        state.judge.untested.waived.insert("wipe".to_owned());
+        assert_eq!(code(&state), 0);
+    }
 
     #[test]
     fn only_faults_that_acted_at_the_same_time_have_met() {

@@ -144,7 +144,7 @@ impl State {
         if conclusion.tally().exit() == Exit::Valid {
             let named = self.scope.faults.iter().flatten();
             let idle = named.filter_map(|kind| {
-                self.judge.untested.idle_fault(kind, self.corpus.coverage.why_unusable(kind)?)
+                self.judge.untested.idle_fault(kind, self.corpus.coverage.why_idle(kind)?)
             });
             conclusion.items.splice(..0, idle);
         }

@@ -20,6 +20,7 @@ pub(crate) fn tests() -> Vec<Test> {
         sealed("every_source_has_controls", every_source_has_controls),
         sealed("a_documented_loss_is_no_crash_point", a_documented_loss),
         sealed("a_cluster_that_never_starts_fails_a_suite", a_cluster_that_never_starts),
+        sealed("the_heal_of_a_disk_leaves_a_killed_node_down", a_kill_during_a_heal),
         real("a_hang_counts_although_it_does_not_repeat", a_rare_hang),
         real("a_cluster_gets_back_the_time_that_it_waited_for_a_core", a_busy_machine),
         real("a_run_that_is_killed_is_not_forgiven", a_killed_run),
@@ -116,6 +117,14 @@ fn a_documented_loss() {
 
 fn a_cluster_that_never_starts() {
     expect(&with_suite("never-starts", "sealed", "kill"), 1, SUITE, "1. No start of n1");
+}
+
+fn a_kill_during_a_heal() {
+    let run = RUN.replace("--time-limit=3s", "--time-limit=6s");
+    let mut arguments = Vec::from_iter(run.split(' '));
+    arguments
+        .extend(["--step=1s for 500ms: disk-error all, fsyncs", "--step=1700ms for 2s: kill all"]);
+    folder_with("correct").run(&arguments).assert_code(0);
 }
 
 fn a_rare_hang() {

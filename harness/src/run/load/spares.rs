@@ -80,8 +80,7 @@ impl Spares {
             // Its generator may count on one open operation for each worker.
             && !combined::is_added(part.workload)
             && !holds_session(part)
-// Its search tries all orders of the open writes, and does not finish the 20 that a slow node collects.
-&& part.expectations().iter().all(|it| it.model != "multi-register");
+&& copes_with_open_writes(part);
         let scaled = |cheap: Allowance| {
             let scale = |count: usize| count * CHEAP_CLIENTS / run.concurrency.max(CHEAP_CLIENTS);
             let scaled =
@@ -118,6 +117,13 @@ fn holds_session(part: &Part) -> bool {
         || part.expectations().iter().any(is_of_process)
 }
 
+/// A node that stalls collects about 20 open writes to a key. If the state depends on their order, as in
+/// `kv-append`, the search for that order does not finish.
+fn copes_with_open_writes(part: &Part) -> bool {
+    const MODELS: [&str; 5] = ["register", "cas-register", "kv", "set-full", "unordered-queue"];
+    part.expectations().iter().all(|it| it.property != "linearizable" || MODELS.contains(&it.model))
+}
+
 /// The built-in workloads of the model `register` write each value once, which decides the order.
 fn is_searched(part: &Part) -> bool {
     let is_search = |it: &Expectation| it.property == "linearizable" && it.model != "register";
@@ -146,6 +152,7 @@ mod tests {
             "--workload=lock",
             "--workload=lock-set",
             "--workload=log",
+            "--workload=kv-append",
             "--workload=multi-register",
             "--workload=watch",
         ] {
