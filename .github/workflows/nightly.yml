@@ -1,9 +1,11 @@
-# docs/reference/nightly.md has the settings that the repository needs.
+# docs/guides/ci.md has the settings that the repository needs.
 name: nightly
 
 on:
   schedule:
-    - cron: "17 2 * * *"
+    # NIGHTLY_SMALL skips the second line. Two nights a week still keep the caches alive.
+    - cron: "17 2 * * 1,4"
+    - cron: "17 2 * * 0,2,3,5,6"
   workflow_dispatch:
     inputs:
       budget:
@@ -31,6 +33,9 @@ env:
   HARNESS: ${{ github.workspace }}/program/harness
   # Readers of the summaries repeat failures in a checkout of their own.
   BREAKWATER_COMMAND: cargo run --profile checked -p harness --
+  NEW_BASELINE: ${{ inputs.new-baseline && 'yes' || '' }}
+  BUG: ${{ inputs.bug }}
+  SMALL: ${{ vars.NIGHTLY_SMALL == 'true' && 'yes' || '' }}
   RESULTS_KEY: results-${{ github.run_id }}-${{ github.run_attempt }}
   RESULTS: |
     results/nightly
@@ -38,8 +43,9 @@ env:
 
 jobs:
   build:
+    if: vars.NIGHTLY_SMALL != 'true' || github.event.schedule != '17 2 * * 0,2,3,5,6'
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 120
     steps:
       - uses: actions/checkout@v6
         with:
@@ -50,10 +56,72 @@ jobs:
       - name: Build the harness
         run: cargo build --locked --profile checked -p harness --bin harness
 
+      - name: Cache the program, which may become the last good one
+        if: github.ref == 'refs/heads/main'
+        uses: actions/cache/save@v5
+        with:
+          path: target/checked/harness
+          key: program-${{ github.sha }}
+
+      - name: Set the program aside
+        run: mkdir program && mv target/checked/harness program
+
+      - name: Find the last good commit
+        id: good
+        if: env.NEW_BASELINE == ''
+        run: |
+          .ci/history restore
+          [ ! -e results/last-good ] || echo "commit=$(cat results/last-good)" >>"$GITHUB_OUTPUT"
+        env:
+          HISTORY_TOKEN: ${{ github.token }}
+
+      - name: Restore its program
+        id: cached
+        if: steps.good.outputs.commit != ''
+        uses: actions/cache/restore@v5
+        with:
+          path: target/checked/harness
+          key: program-${{ steps.good.outputs.commit }}
+
+      # In the same folder, or RocksDB would be compiled again.
+      - name: Check it out, if the cache was dropped
+        id: source
+        if: steps.good.outputs.commit != '' && steps.cached.outputs.cache-hit != 'true'
+        continue-on-error: true
+        uses: actions/checkout@v6
+        with:
+          ref: ${{ steps.good.outputs.commit }}
+          clean: false
+          persist-credentials: false
+
+      - name: Build it again
+        id: rebuilt
+        if: steps.source.outcome == 'success'
+        continue-on-error: true
+        run: |
+          trap 'git checkout --quiet --force "$GITHUB_SHA"' EXIT
+          cargo --version || rustup toolchain install
+          cargo build --locked --profile checked -p harness --bin harness
+
+      - name: Cache it again
+        if: steps.rebuilt.outcome == 'success'
+        uses: actions/cache/save@v5
+        with:
+          path: target/checked/harness
+          key: program-${{ steps.good.outputs.commit }}
+
+      # With a stand-in that fails, the night still looks for violations, but cannot pass.
+      - name: Set the last good program aside
+        if: steps.good.outputs.commit != ''
+        run: |
+          mkdir program/last-good
+          mv target/checked/harness program/last-good ||
+            printf '#!/bin/sh\necho "the last good commit could not be built" >&2\nexit 1\n' >program/last-good/harness
+
       - uses: actions/upload-artifact@v7
         with:
           name: program
-          path: target/checked/harness
+          path: program
           overwrite: true
           retention-days: 3
 
@@ -65,7 +133,7 @@ jobs:
       # A violation in one shard must not cancel the others.
       fail-fast: false
       matrix:
-        shard: [1, 2, 3, 4]
+        shard: ${{ fromJSON(vars.NIGHTLY_SMALL == 'true' && '[1]' || '[1, 2, 3, 4]') }}
     steps:
       - uses: actions/checkout@v6
         with:
@@ -77,9 +145,16 @@ jobs:
           path: program
 
       - name: Install packages, and allow user namespaces and FUSE
-        run: chmod +x "$HARNESS" && .ci/setup --runner
+        run: chmod -R +x program && .ci/setup --runner
 
       - name: Restore earlier nights
+        id: history
+        run: .ci/history restore
+        env:
+          HISTORY_TOKEN: ${{ github.token }}
+
+      - name: Take over the nights that earlier versions kept in a cache
+        if: steps.history.outputs.records == '0'
         uses: actions/cache/restore@v5
         with:
           path: ${{ env.RESULTS }}
@@ -92,7 +167,8 @@ jobs:
           SHARD: ${{ matrix.shard }}/${{ strategy.job-total }}
           SUITE_BUDGET: ${{ inputs.budget }}
           HUNT_BUDGET: ${{ inputs.hunt-budget }}
-          BUG: ${{ inputs.bug }}
+          ATTEMPT: ${{ github.run_attempt }}
+          LAST_GOOD: ${{ hashFiles('program/last-good/harness') != '' && format('{0}/program/last-good/harness', github.workspace) || '' }}
 
       - name: Upload the runs of a failed sealed-check
         if: failure() && hashFiles('results/sealed-check/**') != ''
@@ -100,16 +176,15 @@ jobs:
         with:
           name: sealed-check-${{ github.run_attempt }}
           path: results/sealed-check
-          retention-days: 14
+          retention-days: ${{ env.SMALL != '' && 3 || 14 }}
 
       - name: Upload the shard
         if: always() && hashFiles('shard-*.tar.gz') != ''
         uses: actions/upload-artifact@v7
         with:
-          name: shard-${{ matrix.shard }}
+          name: shard-${{ matrix.shard }}-${{ github.run_attempt }}
           path: shard-*.tar.gz
           compression-level: 0
-          overwrite: true
           retention-days: 3
 
   night:
@@ -117,8 +192,11 @@ jobs:
     if: ${{ !cancelled() && needs.build.result == 'success' }}
     runs-on: ubuntu-24.04
     timeout-minutes: 60
+    permissions:
+      # For the branch with the history.
+      contents: write
     outputs:
-      site: ${{ steps.site.outcome == 'success' && format('site-{0}', github.run_attempt) || '' }}
+      site: ${{ env.SMALL == '' && steps.history.outputs.objection == '' && steps.site.outcome == 'success' && format('site-{0}', github.run_attempt) || '' }}
     steps:
       - uses: actions/checkout@v6
         with:
@@ -135,7 +213,13 @@ jobs:
           merge-multiple: true
 
       - name: Restore earlier nights
-        id: restore
+        id: history
+        run: .ci/history restore
+        env:
+          HISTORY_TOKEN: ${{ github.token }}
+
+      - name: Take over the nights that earlier versions kept in a cache
+        if: steps.history.outputs.records == '0'
         uses: actions/cache/restore@v5
         with:
           path: ${{ env.RESULTS }}
@@ -144,23 +228,22 @@ jobs:
 
       - name: Merge the shards
         run: |
-          export BREAKWATER_SITE_URL="${SITE_URL:-https://$GITHUB_REPOSITORY_OWNER.github.io/${GITHUB_REPOSITORY#*/}}"
+          [ -n "$UNPUBLISHED" ] ||
+            export BREAKWATER_SITE_URL="${SITE_URL:-https://$GITHUB_REPOSITORY_OWNER.github.io/${GITHUB_REPOSITORY#*/}}"
           chmod +x "$HARNESS" && .ci/nightly merge
         env:
           SITE_URL: ${{ vars.SITE_URL }}
-          NEW_BASELINE: ${{ inputs.new-baseline && 'yes' || '' }}
+          UNPUBLISHED: ${{ env.SMALL || steps.history.outputs.objection }}
 
       - name: Pack this night, prune, and export the site
-        if: always() && steps.restore.outcome == 'success'
+        if: always() && steps.history.outcome == 'success'
         run: .ci/nightly export
 
-      # actions/cache alone would save only the nights that passed.
-      - name: Save all nights
-        if: always() && steps.restore.outcome == 'success'
-        uses: actions/cache/save@v5
-        with:
-          path: ${{ env.RESULTS }}
-          key: ${{ env.RESULTS_KEY }}
+      - name: Save the records
+        if: ${{ !cancelled() && steps.history.outcome == 'success' }}
+        run: .ci/history save
+        env:
+          HISTORY_TOKEN: ${{ github.token }}
 
       - name: Upload this night
         if: always() && hashFiles('night.tar.gz') != ''
@@ -169,7 +252,7 @@ jobs:
           name: night-${{ github.run_attempt }}
           path: night.tar.gz
           compression-level: 0
-          retention-days: 14
+          retention-days: ${{ env.SMALL != '' && 3 || 14 }}
 
       - name: Upload the site
         id: site
@@ -178,6 +261,7 @@ jobs:
         with:
           name: site-${{ github.run_attempt }}
           path: site
+          retention-days: 3
 
   publish:
     needs: night
@@ -197,6 +281,7 @@ jobs:
           artifact_name: ${{ needs.night.outputs.site }}
 
   full:
+    if: vars.NIGHTLY_SMALL != 'true'
     runs-on: ubuntu-24.04
     timeout-minutes: 240
     steps:

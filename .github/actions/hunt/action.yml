@@ -23,6 +23,9 @@ inputs:
   name:
     description: Tells several searches of one repository apart, in caches and artifacts
     default: hunt
+  history-branch:
+    description: A branch that keeps the records of this search in place of a cache; the job must be allowed to write contents
+    default: ""
 
 runs:
   using: composite
@@ -52,7 +55,17 @@ runs:
         path: ~/.cache/breakwater-action
         key: breakwater-${{ steps.source.outputs.key }}
 
-    - name: Restore earlier searches
+    - name: Restore earlier searches from the branch
+      id: history
+      if: inputs.history-branch != ''
+      shell: bash
+      run: '"$GITHUB_ACTION_PATH/../../../.ci/history" restore breakwater-results'
+      env:
+        HISTORY_BRANCH: ${{ inputs.history-branch }}
+        HISTORY_TOKEN: ${{ github.token }}
+
+    - name: Restore earlier searches from the cache
+      if: inputs.history-branch == '' || steps.history.outputs.records == '0'
       uses: actions/cache/restore@v5
       with:
         path: breakwater-results
@@ -70,8 +83,16 @@ runs:
         ACCEPTED: ${{ inputs.accepted }}
         WAIVE: ${{ inputs.waive }}
 
-    - name: Save the searches
-      if: always() && hashFiles('breakwater-results/hunt/*/hunt.json') != ''
+    - name: Save the searches in the branch
+      if: always() && steps.history.outcome == 'success'
+      shell: bash
+      run: '"$GITHUB_ACTION_PATH/../../../.ci/history" save breakwater-results'
+      env:
+        HISTORY_BRANCH: ${{ inputs.history-branch }}
+        HISTORY_TOKEN: ${{ github.token }}
+
+    - name: Save the searches in the cache
+      if: always() && inputs.history-branch == '' && hashFiles('breakwater-results/hunt/*/hunt.json') != ''
       uses: actions/cache/save@v5
       with:
         path: breakwater-results

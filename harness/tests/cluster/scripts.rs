@@ -20,6 +20,31 @@ pub(crate) fn tests() -> Vec<Test> {
         Test::new("scripts::shards_travel_as_archives", &[], shards_travel_as_archives),
         Test::new("scripts::a_budget_must_fit_into_a_job", &[], a_budget_must_fit_into_a_job),
         Test::new("scripts::a_tag_must_match_the_version", &[], a_tag_must_match_the_version),
+        Test::new(
+            "scripts::the_history_has_records_and_no_runs",
+            &[],
+            the_history_has_records_and_no_runs,
+        ),
+        Test::new(
+            "scripts::a_rerun_replaces_only_its_own_night",
+            &[],
+            a_rerun_replaces_only_its_own_night,
+        ),
+        Test::new(
+            "scripts::the_history_is_not_overwritten_by_mistake",
+            &[],
+            the_history_is_not_overwritten_by_mistake,
+        ),
+        Test::new(
+            "scripts::only_a_night_without_doubt_is_the_last_good",
+            &[],
+            only_a_night_without_doubt_is_the_last_good,
+        ),
+        Test::new(
+            "scripts::the_last_attempt_of_each_shard_is_merged",
+            &[],
+            the_last_attempt_of_each_shard_is_merged,
+        ),
     ]
 }
 
@@ -34,6 +59,8 @@ touch -d '1 minute' results/nightly/new
 
 fn script(dir: &TestFolder, line: &[&str], variables: &[(&str, &str)]) -> Ended {
     let mut command = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(line[0]));
+    // The nightly workflow sets these for all its jobs.
+    command.env_remove("BUG").env_remove("NEW_BASELINE").env_remove("SMALL");
     command.args(&line[1..]).current_dir(dir.path()).envs(variables.iter().copied());
     command.env("HARNESS", "./mock").env("GITHUB_STEP_SUMMARY", "page");
     dir.start_command(command).wait()
@@ -100,4 +127,110 @@ fn a_tag_must_match_the_version() {
     ended.assert_code(1);
     let expected = concat!("needs the tag v", env!("CARGO_PKG_VERSION"), "\n");
     assert!(ended.stderr.ends_with(expected), "{}", ended.stderr);
+}
+
+/// A checkout, its bare remote, and the words in which the tests below are written.
+const REPOSITORY: &str = r#"
+git init -q; git init -q --bare -b main remote
+git -c user.name=a -c user.email=a@invalid commit -q --allow-empty -m first
+git push -q ./remote HEAD:refs/heads/main
+export HISTORY_REMOTE="$PWD/remote" GITHUB_REF=refs/heads/main
+history() { "$CI_SCRIPTS/history" "$@"; }
+restore() { rm -rf results; export HISTORY_RUN="$1"; history restore; }
+night() (mkdir -p "results/nightly/$1/runs"; cd "results/nightly/$1"; touch record.json .env runs/x)
+has() { test "$(cd results/nightly; echo *)" = "$*"; }
+refused() { code=0; "$@" || code=$?; test "$code" = 254; }
+"#;
+
+/// Runs shell commands after [`REPOSITORY`]. Each must succeed.
+#[track_caller]
+fn check_in_repository(commands: &str) {
+    let dir = TestFolder::new();
+    let mut command = Command::new("sh");
+    command.arg("-euxc").arg(format!("mkdir work; cd work{REPOSITORY}{commands}"));
+    command.current_dir(dir.path()).env_clear().env("HOME", dir.path());
+    command.env("PATH", std::env::var_os("PATH").unwrap_or_default());
+    command.env("CI_SCRIPTS", concat!(env!("CARGO_MANIFEST_DIR"), "/../.ci"));
+    dir.start_command(command).wait().assert_code(0);
+}
+
+fn the_history_has_records_and_no_runs() {
+    check_in_repository(
+        r#"
+restore 1; night a; echo abc >results/last-good; history save
+restore 2; night b; history save
+restore 3; rm -r results/nightly/a; night c; history save
+restore 4; has b c
+test "$(ls -A results/nightly/b)" = record.json
+test "$(cat results/last-good)" = abc
+test "$(git -C remote rev-list --count breakwater-history)" = 1
+"#,
+    );
+}
+
+fn a_rerun_replaces_only_its_own_night() {
+    check_in_repository(
+        r#"
+restore 9; night a; echo old >results/last-good; history save
+restore 10; night b; echo new >results/last-good; history save
+restore 10; has a; history save
+restore 11; has a b
+restore 10; test "$(cat results/last-good)" = old; night c; history save
+restore 9; night late; has late; history save
+restore 11; has a c
+"#,
+    );
+}
+
+fn the_history_is_not_overwritten_by_mistake() {
+    check_in_repository(
+        "
+restore 1; night a; history save
+mv remote away; refused restore 2; mv away remote
+night offline; refused history save
+(export BUG=x; restore 2; night bug; history save)
+(export GITHUB_REF=refs/heads/other; restore 2; night other; history save)
+(export HISTORY_BRANCH=main; refused restore 2; night main; refused history save)
+restore 2; night slow
+(mkdir fast; cd fast; restore 3; night b; history save)
+refused history save
+restore 4; has a b
+",
+    );
+}
+
+fn only_a_night_without_doubt_is_the_last_good() {
+    check_in_repository(
+        r#"
+good_after() {
+    night a; echo old >results/last-good; touch -d '1 minute ago' results/.night-started
+    echo "$1" | jq --arg it "$(git rev-parse --short HEAD)" '{commit: $it, finished: "x"} + .' \
+        >results/nightly/a/record.json
+    HARNESS=true "$CI_SCRIPTS/nightly" export
+    test "$(cat results/last-good)" = "$2"
+}
+head=$(git rev-parse HEAD)
+good_after '{"changes": {"regressions": []}, "turns": {"a": {"problem": null}}}' "$head"
+good_after '{"changes": {"new_baseline": true}, "turns": {"a": {"problem": "x"}}}' "$head"
+good_after '{"changes": {"regressions": [{}]}}' old
+good_after '{"turns": {"a": {"problem": "x"}}}' old
+good_after '{"merged": {"problems": ["x"]}}' old
+good_after '{"finished": null}' old
+export HARNESS=echo LAST_GOOD=older
+"$CI_SCRIPTS/nightly" run | grep '^suite .* --last-good=older'
+NEW_BASELINE=yes "$CI_SCRIPTS/nightly" run | grep '^suite ' | grep -v last-good
+"#,
+    );
+}
+
+fn the_last_attempt_of_each_shard_is_merged() {
+    check_in_repository(
+        r#"
+for name in 1.1 2.1 2.9 2.10; do
+    mkdir -p "shard/$name"; tar czf "shard-$name.tar.gz" "shard/$name"
+done
+HARNESS=true "$CI_SCRIPTS/nightly" merge
+test "$(echo shard/*)" = 'shard/1.1 shard/2.10'
+"#,
+    );
 }

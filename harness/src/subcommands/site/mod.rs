@@ -18,7 +18,7 @@ use self::page::Group;
 use crate::campaign::file_tree::{
     copy_file, create_folder, files_below, groups, is_below, no_results, remove_folder,
 };
-use crate::campaign::folder::{FolderLock, Nights};
+use crate::campaign::folder::{FolderLock, Nights, RUNS};
 
 use crate::usage::{BadUsage, bytes};
 use crate::{search, suites};
@@ -61,7 +61,7 @@ pub(crate) fn run(args: &SiteArgs) -> anyhow::Result<Tally> {
 /// Writes the site into a new folder. Returns the lines for the terminal.
 fn export(args: &SiteArgs, names: Vec<String>, site: &Path) -> anyhow::Result<String> {
     let groups = export_pages(&args.results, names, site)?;
-    let runs = runs_by_priority(&groups);
+    let mut runs = runs_by_priority(&groups);
     let write_index = |left_out: usize| {
         files::write_atomically(&site.join("index.html"), page::index(&groups, left_out).as_bytes())
     };
@@ -82,6 +82,7 @@ fn export(args: &SiteArgs, names: Vec<String>, site: &Path) -> anyhow::Result<St
             program::command()
         ))
     })?;
+    runs.retain(|run| !is_only_recorded(&args.results, run));
     let mut left_out = 0;
     for run in &runs {
         match run_files(&args.results, run, free) {
@@ -142,6 +143,12 @@ fn runs_by_priority(groups: &[Group]) -> Vec<PathBuf> {
     }
     ranked.sort_by_key(|(rank, _)| *rank);
     ranked.into_iter().map(|(_, run)| run).collect()
+}
+
+/// Whether the night of this run has no runs at all, as in a history that keeps only records.
+fn is_only_recorded(results: &Path, run: &Path) -> bool {
+    let night: PathBuf = run.iter().take(2).collect();
+    !results.join(night).join(RUNS).exists()
 }
 
 /// The files of a run, and the bytes that they add to the site, if these are at most `free`.

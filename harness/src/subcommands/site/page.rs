@@ -14,7 +14,8 @@ const FAILURES_MAX: usize = 5;
 
 /// The page in place of a report that is not in the site.
 pub(super) const NO_REPORT: &str = "<!DOCTYPE html><html lang=\"en\"><title>No report</title>\
-    <p>This run did not fit into the size limit of the site, or it has no report. \
+    <p>This run is no longer kept, did not fit into the size limit of the site, or has no report. \
+    The artifacts of its CI job may still have it. \
     The page that links here has the command that repeats it.";
 
 /// The nights in one folder of the results, newest first.
@@ -30,7 +31,7 @@ pub(super) fn index(groups: &[Group], left_out: usize) -> String {
         header.hero {
             p.run { "Breakwater" }
             h1 { "Results" }
-            p.summary { "Failed runs are here with their reports, histories and logs; valid runs with their figures. The newest night of a suite also has the report of one valid run." }
+            p.summary { "Failed runs that were kept are here with their reports, histories and logs; valid runs with their figures. The newest night of a suite also has the report of one valid run." }
             @if left_out > 0 {
                 p.badges { span.badge.bad {
                     (words::counted(left_out as u64, "failed run")) " left out: too large, or missing"
