@@ -255,7 +255,7 @@ impl<'a> Draw<'a> {
         }
         match self.sites().filter(|_| self.parent.is_none()) {
             _ if self.unjudged.is_some() => Purpose::Verdict,
-            _ if is_storm_due && rng.random_ratio(3, 4) => Purpose::Storm(&self.plan.without),
+            _ if is_storm_due && rng.random_ratio(5, 6) => Purpose::Storm(&self.plan.without),
             _ if is_outage_due && outage < self.length_max => {
                 Purpose::Outage(outage.max(corpus.measured.failover() * 3 / 2))
             }
@@ -334,6 +334,7 @@ impl<'a> Draw<'a> {
             {
                 return space.with_most_nodes(trial);
             }
+            Purpose::Storm(_) if rng.random() => space.first_options(),
             Purpose::Outage(_) | Purpose::Storm(_) | Purpose::Minority(_) => Default::default(),
             Purpose::Broad | Purpose::Verdict => return trial,
         };

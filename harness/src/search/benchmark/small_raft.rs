@@ -53,7 +53,9 @@ pub(super) fn measure(folder: &Path, spec: &BenchmarkSpec) -> anyhow::Result<Tal
         }
     }
     let searches = searches::make(&wanted, spec, cores())?;
-    let times = Vec::from_iter(searches.iter().map(found_after));
+    // The last run of a search may end long after its budget.
+    let is_in_time = |seconds: &f64| *seconds <= spec.budget.as_secs_f64();
+    let times = Vec::from_iter(searches.iter().map(|it| found_after(it).filter(is_in_time)));
 
     let row = |head: &str, cell: &dyn Fn(usize) -> String| {
         format!("| {head} | {} |\n", Vec::from_iter((0..columns.len()).map(cell)).join(" | "))

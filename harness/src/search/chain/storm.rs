@@ -61,14 +61,18 @@ pub(super) fn draw(
         (0.5, of_new_leader(cluster, rng).filter(|_| has(Technique::NewLeaders))),
         (0.4, restarts(cluster, rng).filter(|_| has(Technique::Restarts))),
         (0.5, has(Technique::Holds).then(|| holds(cluster))),
-        (0.3, at_renames(cluster, rng).filter(|_| has(Technique::Restarts))),
-        (if cluster.shape.nodes > 3 { 0.7 } else { 0.4 }, Some(splits(cluster, rng))),
+        (0.5, at_renames(cluster, rng).filter(|_| has(Technique::Restarts))),
+        (0.4, Some(splits(cluster, rng))),
         (0.3, of_several(cluster, rng)),
     ];
     all.extend(
         further.into_iter().filter_map(|(chance, it)| it.filter(|_| rng.random_bool(chance))),
     );
 
+    // Crashes would clear what the candidates of a minority have gathered.
+    if cluster.shape.nodes > 3 && cluster.has("partition") && rng.random() {
+        all = vec![splits(cluster, rng)];
+    }
     let mut episode = Episode { is_storm: true, ..Episode::default() };
     for series in all {
         let mut at = 0.1 + rng.random_range(0.0..series.period.start);
@@ -138,7 +142,7 @@ fn variants(kind: &str, cluster: &Cluster<'_>) -> Vec<String> {
 fn splits(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Series {
     let mut shapes = variants("partition", cluster);
     shapes.retain(|shape| SPLITS.contains(&shape.as_str()));
-    let length = rng.random_range(1.5..5.0);
+    let length = rng.random_range(1.5..3.5);
     Series {
         fault: Repeated::Timed("partition", shapes),
         length: length * 0.9..length,
