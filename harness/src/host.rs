@@ -28,6 +28,7 @@ pub fn facts(folder: &Path) -> Value {
     let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
     let mut facts = json!({
         "cores": cores,
+        PROCESSOR: processor(),
         "optimised": is_optimised(),
         "kernel": kernel.trim(),
         "load_average": load.split(' ').next().unwrap_or_default(),
@@ -35,6 +36,18 @@ pub fn facts(folder: &Path) -> Value {
     });
     record_harness(&mut facts);
     facts
+}
+
+/// The key of the processor's model in the facts about the host.
+pub(crate) const PROCESSOR: &str = "processor";
+
+/// Virtual machines give several models one name, so their numbers are added.
+fn processor() -> String {
+    const FIELDS: [&str; 5] = ["model name", "cpu family", "model", "CPU implementer", "CPU part"];
+    let text = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
+    let fields = || text.lines().filter_map(|line| line.split_once(':'));
+    let value = |wanted: &str| Some(fields().find(|(name, _)| name.trim() == wanted)?.1.trim());
+    Vec::from_iter(FIELDS.into_iter().filter_map(value)).join("/")
 }
 
 /// Measures a few appends with fsync. None if the folder cannot be written.

@@ -11,7 +11,7 @@ use workloads::history::Event;
 use crate::assertions::Assertions;
 use crate::effects::RunEffects;
 use crate::exit_code::{Exit, Tally};
-use crate::figures::{Figures, LoadRecord, Measurement, Recording, Scope};
+use crate::figures::{Figures, Measurement, Recording, Scope};
 use crate::numbers::{FaultRecovery, LatencyScope, RecoveryOutcome};
 use crate::operations::TimedOperation;
 use crate::results::{FORMAT, Results, RunFacts, RunInfo};
@@ -62,7 +62,7 @@ pub struct Judged<'a> {
 impl<'a> Judged<'a> {
     /// Adds the figures to results that were made earlier.
     pub(crate) fn again(folder: &Path, recording: Recording<'a>, results: &Results) -> Judged<'a> {
-        let measurement = Measurement::new(recording, LoadRecord::read(folder));
+        let measurement = Measurement::in_folder(folder, recording);
         Judged { results: results.clone(), recording, measurement, warning: None }
     }
 }
@@ -87,7 +87,10 @@ pub fn judge<'a>(
     mut checks: Vec<Check>,
 ) -> Judged<'a> {
     let Recording { run, facts, events, faults } = recording;
-    let measurement = Measurement::new(recording, folder.and_then(LoadRecord::read));
+    let measurement = folder.map_or_else(
+        || Measurement::new(recording, None),
+        |it| Measurement::in_folder(it, recording),
+    );
     let operations = operations::pair(events);
 
     let fault_counts = measure::fault_counts(faults);

@@ -10,6 +10,7 @@ use thiserror::Error;
 use workloads::history::Event;
 
 use crate::analysis::Judged;
+use crate::figures::costs;
 use crate::figures::{Recording, interval_log};
 use crate::results::{Results, RunFacts, RunInfo};
 
@@ -88,6 +89,7 @@ pub fn write_judged(folder: &Path, judged: &Judged<'_>) -> Result<PathBuf, Write
     let Judged { results, recording: Recording { run, facts, faults, .. }, measurement, .. } =
         judged;
     write_json(&folder.join("results.json"), judged)?;
+    write_json(&folder.join(costs::FILE), &measurement.costs())?;
     let log = interval_log::render(measurement, facts.began_at.unwrap_or_default());
     write_atomically(&folder.join(interval_log::FILE), log.as_bytes())?;
     let path = folder.join("junit.xml");
@@ -207,7 +209,15 @@ mod tests {
         names.sort();
         assert_eq!(
             names,
-            ["junit.xml", "latency.hlog", "nodes", "report.html", "results.json", "run.json"]
+            [
+                "costs.json",
+                "junit.xml",
+                "latency.hlog",
+                "nodes",
+                "report.html",
+                "results.json",
+                "run.json"
+            ]
         );
     }
 

@@ -23,6 +23,19 @@ pub fn share(part: u64, whole: u64) -> String {
     format!("{:.1} %", percent.clamp(0.1, 99.9))
 }
 
+/// Such as `512 B` or `1.5 MiB`.
+#[doc(hidden)]
+pub fn size(bytes: f64) -> String {
+    let unit = [(30, "GiB"), (20, "MiB"), (10, "KiB")]
+        .into_iter()
+        .map(|(bits, name)| (bytes / f64::from(1 << bits), name));
+    match unit.into_iter().find(|(value, _)| *value >= 1.0) {
+        Some((value @ ..100.0, name)) => format!("{value:.1} {name}"),
+        Some((value, name)) => format!("{value:.0} {name}"),
+        None => format!("{bytes:.0} B"),
+    }
+}
+
 /// `a`, `a and b`, `a, b and c`.
 pub fn list<S: AsRef<str>>(items: &[S]) -> String {
     match items {

@@ -39,6 +39,8 @@ pub(crate) struct Job {
     pub(crate) is_short: bool,
     /// Whether it is returned after all earlier runs, so that the number of jobs changes no result.
     pub(crate) keeps_order: bool,
+    /// Whether it needs the machine for itself.
+    pub(crate) is_alone: bool,
 }
 
 /// The limits of a night.
@@ -93,6 +95,10 @@ pub(crate) fn execute(
                 waiting = more().into();
             }
             let Some(job) = next_in_time(&mut waiting, limits) else { break };
+            if pool.running().any(|other| job.is_alone || other.job.is_alone) {
+                waiting.push_front(job);
+                break;
+            }
             let out = root.join(RUNS).join(&job.slot);
             let request = Request::new(job.spec.clone(), &out);
             pool.start(Running::new(job, out), request)?;
@@ -162,6 +168,7 @@ impl Job {
             is_repetition: false,
             is_short: false,
             keeps_order: false,
+            is_alone: false,
         }
     }
 

@@ -112,6 +112,7 @@ const RUN_OPTIONS: &[Group] = &[
             "property",
             "judge_as",
             "recovery_limit",
+            "warm_up",
             "settle",
             "final_reads",
             "compare_every",

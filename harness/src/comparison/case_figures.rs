@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use report::figures::{Cost, Percentile, Period, Phase, Scope};
 use report::figures::{DueOperation, FaultFigures, Measurement, Operations, Outage};
-use report::figures::{Percentile, Phase, Row, Scope};
 use report::latency::LatencyHistogram;
 use report::recorded_run::{ReadRunError, RecordedRun};
 use serde::{Deserialize, Serialize};
@@ -15,6 +15,8 @@ use super::series::{Kind, MILLION, NOT_SERVED, Series};
 
 /// The quiet operations of a run are divided into so many slices, and each slice gives one sample.
 const SLICES: usize = 12;
+/// Fewest operations beyond a percentile of a whole run.
+const TAIL_MIN: u64 = 3;
 
 /// The figures of all runs of one case in one night.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -23,7 +25,7 @@ pub(crate) struct CaseFigures {
     pub(crate) seeds: BTreeSet<u64>,
     /// A hash of the planned faults of each run.
     pub(crate) plans: BTreeSet<u64>,
-    /// By phase, such as `quiet`.
+    /// By phase. Only earlier releases kept more than the whole run.
     pub(crate) histograms: BTreeMap<String, Distribution>,
     /// By figure, such as `failover after kill of the leader`.
     pub(crate) series: BTreeMap<String, Series>,
@@ -42,41 +44,58 @@ impl Distribution {
         LatencyHistogram::decode(&self.histogram).ok()
     }
 
-    fn add(&mut self, row: &Row) {
-        let Some(Ok(mut sum)) = row.histogram.as_deref().map(LatencyHistogram::decode) else {
-            return;
-        };
+    fn add(&mut self, other: &Distribution) {
+        let Some(mut sum) = other.served() else { return };
         self.served().iter().for_each(|earlier| sum.merge(earlier));
-        self.due += row.due;
+        self.due += other.due;
         self.histogram = sum.encode_compressed();
     }
 }
 
 impl CaseFigures {
-    /// Adds the run in this folder.
-    pub(crate) fn read_run(&mut self, folder: &Path) -> Result<(), ReadRunError> {
-        self.add_run(folder, &RecordedRun::read(folder)?);
-        Ok(())
+    /// The figures of the run in this folder.
+    pub(crate) fn read(folder: &Path) -> Result<CaseFigures, ReadRunError> {
+        let run = RecordedRun::read(folder)?;
+        Ok(CaseFigures::of_run(folder, &run, &Measurement::of_run(folder, &run)))
     }
 
-    fn add_run(&mut self, folder: &Path, run: &RecordedRun) {
+    pub(super) fn of_run(
+        folder: &Path,
+        run: &RecordedRun,
+        measurement: &Measurement<'_>,
+    ) -> CaseFigures {
+        let mut own = CaseFigures::default();
+        let plan = inputs::planned_faults(folder).unwrap_or_default();
+        own.seeds.insert(run.info.seed);
+        own.inputs.add(&inputs::of_run(&run.info, &plan));
+        own.plans.insert(stream(0, &plan.join("\n")));
+        if let Some(row) = measurement.figures.row(&Scope::default()) {
+            let histogram = row.histogram.clone().unwrap_or_default();
+            own.histograms.insert(Phase::All.to_string(), Distribution { due: row.due, histogram });
+        }
+        own.add_quiet_time(measurement);
+        own.add_tails(measurement);
+        own.add_costs(measurement);
+        for fault in &measurement.figures.faults {
+            own.add_fault(fault, &measurement.operations);
+        }
+        own
+    }
+
+    /// Adds the figures of one run.
+    pub(crate) fn add(&mut self, run: &CaseFigures) {
         // A sealed run with the same seed repeats its samples, which are then no further evidence.
-        if !self.seeds.insert(run.info.seed) && self.inputs.is_sealed() {
+        if self.inputs.is_sealed() && !self.seeds.is_disjoint(&run.seeds) {
             return;
         }
-        let plan = inputs::planned_faults(folder).unwrap_or_default();
-        self.inputs.add(&inputs::of_run(&run.info, &plan));
-        self.plans.insert(stream(0, &plan.join("\n")));
-        let measurement = Measurement::of_run(folder, run);
-        for phase in [Phase::All, Phase::Quiet] {
-            if let Some(row) = measurement.figures.row(&Scope::new(phase.clone(), Operations::All))
-            {
-                self.histograms.entry(phase.to_string()).or_default().add(row);
-            }
+        self.seeds.extend(&run.seeds);
+        self.plans.extend(&run.plans);
+        self.inputs.add(&run.inputs.of_only_run());
+        for (phase, distribution) in &run.histograms {
+            self.histograms.entry(phase.clone()).or_default().add(distribution);
         }
-        self.add_quiet_time(&measurement);
-        for fault in &measurement.figures.faults {
-            self.add_fault(fault, &measurement.operations);
+        for (name, series) in &run.series {
+            self.series(name.clone(), series.kind).extend(series);
         }
     }
 
@@ -114,6 +133,40 @@ impl CaseFigures {
                     percentile,
                     slice,
                 );
+            }
+        }
+    }
+
+    /// The medians of slices hide a stall that only a few slices have.
+    fn add_tails(&mut self, measurement: &Measurement<'_>) {
+        let scope = Scope::new(Phase::Quiet, Operations::All);
+        let quiet = Vec::from_iter(measurement.in_scope(&scope));
+        let due: u64 = quiet.iter().map(|it| it.count).sum();
+        let mut served = Vec::from_iter(quiet.iter().filter_map(|it| it.latency()));
+        served.sort_unstable();
+        let at_rank = |rank: u64| served.get(rank as usize - 1).copied().unwrap_or(NOT_SERVED);
+        for percentile in Percentile::ALL.into_iter().filter(|it| *it > Percentile::P50) {
+            let Some(rank) = percentile.rank(due).filter(|rank| due - rank >= TAIL_MIN) else {
+                continue;
+            };
+            let series =
+                self.series(format!("quiet latency {percentile} of a whole run"), Kind::RunTail);
+            series.samples.push(at_rank(rank));
+            // Slow operations come in bursts, so another run may have three times as many.
+            series.by_chance = Some(at_rank(due - (due - rank) / 3));
+        }
+    }
+
+    fn add_costs(&mut self, measurement: &Measurement<'_>) {
+        for cost in Cost::ALL {
+            // Under faults, a cost per operation would mostly measure the availability.
+            let (name, period) = match cost.is_peak() || measurement.figures.faults.is_empty() {
+                true => (cost.to_string(), Period::Load),
+                false => (format!("quiet {cost}"), Period::Quiet),
+            };
+            if let Ok(value) = measurement.cost(cost, period) {
+                let kind = Kind::of(cost);
+                self.series(name, kind).samples.push(kind.sample(value));
             }
         }
     }
@@ -158,7 +211,7 @@ impl CaseFigures {
         let mut served = Vec::from_iter(slice.iter().filter_map(|it| it.latency()));
         served.sort_unstable();
         if let Some(latency) = percentile.of(&served, slice.iter().map(|it| it.count).sum()) {
-            self.series(name, kind).samples.push(latency.time().unwrap_or(NOT_SERVED));
+            self.series(name, kind).samples.push(latency.time().map_or(NOT_SERVED, rounded));
         }
     }
 
@@ -177,6 +230,12 @@ fn slices<T>(operations: &[T], percentile: Percentile) -> impl Iterator<Item = &
     let count = (1..=SLICES).rfind(|count| percentile.rank((all / count) as u64).is_some());
     let count = count.unwrap_or_default();
     (0..count).map(move |slice| &operations[slice * all / count..(slice + 1) * all / count])
+}
+
+/// Keeps three digits. The other digits are noise, and would take a sixth of a compressed record.
+fn rounded(time: u64) -> u64 {
+    let unit = 10_u64.pow(time.max(1).ilog10().saturating_sub(2));
+    (time + unit / 2) / unit * unit
 }
 
 #[cfg(test)]
@@ -206,11 +265,17 @@ mod tests {
     fn each_distinct_run_adds_its_slices_and_its_histogram() {
         let folder = tempfile::tempdir().unwrap();
         let mut case = CaseFigures::default();
-        [1, 2, 1].into_iter().for_each(|seed| case.add_run(folder.path(), &sealed_run(seed)));
+        for run in [1, 2, 1].map(sealed_run) {
+            case.add(&CaseFigures::of_run(
+                folder.path(),
+                &run,
+                &Measurement::of_run(folder.path(), &run),
+            ));
+        }
         assert_eq!(case.series["quiet read latency p50"].samples, [2 * MS; 24]);
         assert_eq!(case.series["quiet latency p99"].median_text(), "not served");
         assert_eq!(case.series["quiet read availability"].median_text(), "95.0 %");
-        let quiet = &case.histograms["quiet"];
-        assert_eq!((quiet.due, quiet.served().unwrap().count()), (2_400, 2_280));
+        let all = &case.histograms[&Phase::All.to_string()];
+        assert_eq!((all.due, all.served().unwrap().count()), (2_400, 2_280));
     }
 }

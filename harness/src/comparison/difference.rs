@@ -8,8 +8,8 @@ use serde::Serialize;
 use super::bootstrap::{self, CONFIDENCE, Estimate};
 use super::inputs::Inputs;
 use super::measure::{Measure, Prepared, Unit};
+use super::rule::{MACHINE, SHARE_MIN};
 use super::sample::{BLOCK, Group};
-use super::series::{FACTOR_MIN, SHARE_MIN};
 
 /// Version of the `--json` output.
 pub(super) const FORMAT: u32 = 1;
@@ -54,6 +54,15 @@ impl Comparison {
     /// Whether B served clearly less than A, in too few blocks to call that a regression.
     pub(crate) fn may_serve_less(&self) -> bool {
         self.rows.iter().any(|row| row.caveat == Some(MAY_SERVE_LESS))
+    }
+
+    /// Whether real runs of B were worse, but did not take enough turns with those of A.
+    pub(crate) fn needs_turns(&self) -> bool {
+        self.regressions() == 0
+            && self
+                .rows
+                .iter()
+                .any(|row| row.difference == Difference::Worse && row.caveat == Some(MACHINE))
     }
 
     /// Whether both groups have operations, and at least one measure could be compared.
@@ -116,17 +125,7 @@ impl Row {
         self.a.zip(self.b).is_some_and(|(a, b)| match self.unit {
             Unit::Served => a.value - b.value > SHARE_MIN,
             Unit::Lost => b.value - a.value > SHARE_MIN,
-            Unit::Nanoseconds | Unit::PerSecond => false,
-        })
-    }
-
-    /// Whether the whole interval of the change is beyond the size that a regression must have.
-    fn is_much_worse(&self) -> bool {
-        self.change.is_some_and(|Estimate { low, high, .. }| match self.unit {
-            Unit::Nanoseconds => low > FACTOR_MIN,
-            Unit::PerSecond => high < 1.0 / FACTOR_MIN,
-            Unit::Served => high < -SHARE_MIN,
-            Unit::Lost => low > SHARE_MIN,
+            _ => false,
         })
     }
 }
@@ -198,14 +197,16 @@ pub fn compare_groups(a: &Group, b: &Group) -> Comparison {
         if row.b_is_lower_bound {
             row.withhold(Difference::Better, "B was cut short");
         }
-        row.is_regression = row.difference == Difference::Worse && row.is_much_worse();
     }
+    let judged = super::groups::judged_rows(a, b);
+    let has_regression = judged.iter().any(|row| row.is_regression);
     for (row, measure) in rows.iter_mut().zip(&measures) {
-        if measure.is_share_of_whole_run() && row.has_served_less() && !row.is_regression {
+        if measure.is_share_of_whole_run() && row.has_served_less() && !has_regression {
             row.withhold(Difference::NotSeen, MAY_SERVE_LESS);
             row.caveat = Some(MAY_SERVE_LESS);
         }
     }
+    rows.extend(judged);
     withhold_praise_if_less_served(&mut rows);
     withhold_praise_if_invalid(&mut rows, &side(a), &side(b));
     Comparison {
@@ -329,7 +330,8 @@ fn method(a: &Group, b: &Group) -> String {
         measures some intervals miss \"no change\" by chance: a difference is named only if, of \
         all that are named, no more than {:.0} % are expected to be chance (Benjamini and Hochberg \
         1995). Failover, recovery and the longest time without a success, which counts writes \
-        only, are means.",
+        only, are means. Only the medians decide on a regression, by the rule in \
+         docs/reference/suites.md.",
         CONFIDENCE * 100.0,
         BLOCK / 1_000_000_000,
         (1.0 - CONFIDENCE) * 100.0
@@ -351,7 +353,9 @@ pub(super) mod tests {
     use workloads::checker::Verdict;
 
     use super::*;
+    use crate::comparison::case_figures::CaseFigures;
     use crate::comparison::sample::{Block, Sample};
+    use crate::comparison::series::{Kind, Series};
     use crate::comparison::text;
 
     fn kill(ms: u64, is_cut_short: bool) -> FaultFigures {
@@ -394,6 +398,12 @@ pub(super) mod tests {
             write_outage: kill(1_000, false).failover,
             faults: vec![kill(ms * 10, false), kill(ms * 11, false)],
             notes: Vec::new(),
+            figures: CaseFigures {
+                series: [("p50".to_owned(), Series::new(Kind::Latency, vec![ms * 1_000_000; 12]))]
+                    .into(),
+                ..CaseFigures::default()
+            },
+            started: name.to_owned(),
         }
     }
 
@@ -455,11 +465,18 @@ pub(super) mod tests {
 
     #[test]
     #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
-    fn a_small_difference_is_no_regression() {
-        let to = |ms| compare_groups(&group("a", &[10], "250"), &group("b", &[ms], "250"));
-        let small = to(11);
-        assert_eq!(found(&small, "latency p50, whole run"), Difference::Worse);
-        assert!(small.regressions() == 0 && to(15).regressions() > 0);
+    fn real_runs_regress_only_in_turns_and_beyond_the_margin() {
+        let in_turns = |ms| {
+            let mut side = group("any", &[ms; 5], "250");
+            for (minute, run) in side.runs.iter_mut().enumerate() {
+                run.started = format!("{minute}:{ms}");
+                run.blocks.truncate(1);
+            }
+            side
+        };
+        let to = |ms| compare_groups(&in_turns(10), &in_turns(ms));
+        assert!(to(11).regressions() == 0 && to(15).regressions() == 1);
+        assert!(compare_groups(&group("a", &[10], "250"), &group("b", &[15], "250")).needs_turns());
     }
 
     #[test]

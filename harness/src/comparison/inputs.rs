@@ -7,6 +7,7 @@ use report::results::RunInfo;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::host::PROCESSOR;
 use crate::scenario::{self, Scenario};
 
 /// Options that only tell one run from its repetitions, or say where the output goes.
@@ -29,6 +30,7 @@ pub(super) fn of_run(run: &RunInfo, planned_faults: &[String]) -> BTreeMap<Strin
     inputs.insert("world".to_owned(), run.world.clone());
     inputs.insert("version".to_owned(), run.version.clone());
     inputs.insert("chosen platform".to_owned(), run.platform.clone());
+    add_value(&mut inputs, PROCESSOR, &run.host[PROCESSOR]);
     inputs.extend(run.bug.clone().map(|bug| ("bug".to_owned(), bug)));
     if inputs.get("setup").is_none_or(|setup| is_drawn(setup)) {
         inputs.extend(run.setup.clone().map(|setup| ("random setup".to_owned(), setup)));
@@ -95,6 +97,15 @@ impl Inputs {
         let Some(values) = self.0.get(name) else { return NONE.to_owned() };
         let shown = values.iter().take(VALUES_MAX).map(String::as_str);
         Vec::from_iter(shown.chain((values.len() > VALUES_MAX).then_some("others"))).join(" and ")
+    }
+
+    pub(super) fn is_full_load(&self) -> bool {
+        self.text("rate").parse() == Ok(0.0)
+    }
+
+    /// The inputs of a group with one run.
+    pub(super) fn of_only_run(&self) -> BTreeMap<String, String> {
+        self.0.keys().map(|name| (name.clone(), self.text(name))).collect()
     }
 
     pub(crate) fn is_sealed(&self) -> bool {

@@ -45,13 +45,27 @@ pub enum Unit {
     Served,
     /// Share of the operations that were lost, from 0 to 1; less is better.
     Lost,
+    /// Bytes; less is better.
+    Bytes,
+    /// A number of things; less is better.
+    Count,
 }
 
 impl Unit {
+    pub(super) fn of(kind: Kind) -> Unit {
+        match kind {
+            Kind::Unserved => Unit::Served,
+            Kind::Pace => Unit::PerSecond,
+            Kind::Memory | Kind::Data | Kind::IoBytes => Unit::Bytes,
+            Kind::Files | Kind::Threads | Kind::IoCount => Unit::Count,
+            _ => Unit::Nanoseconds,
+        }
+    }
+
     pub(super) fn more_is_better(self) -> bool {
         match self {
             Unit::PerSecond | Unit::Served => true,
-            Unit::Nanoseconds | Unit::Lost => false,
+            Unit::Nanoseconds | Unit::Lost | Unit::Bytes | Unit::Count => false,
         }
     }
 
@@ -60,7 +74,7 @@ impl Unit {
     pub(super) fn is_share(self) -> bool {
         match self {
             Unit::Served | Unit::Lost => true,
-            Unit::Nanoseconds | Unit::PerSecond => false,
+            Unit::Nanoseconds | Unit::PerSecond | Unit::Bytes | Unit::Count => false,
         }
     }
 
@@ -68,6 +82,8 @@ impl Unit {
     pub(super) fn text(self, value: f64) -> String {
         match self {
             Unit::Nanoseconds => Kind::Latency.text(value.max(0.0) as u64),
+            Unit::Bytes => report::words::size(value),
+            Unit::Count => ((value * 100.0).round() / 100.0).to_string(),
             Unit::PerSecond => format!("{value:.1}/s"),
             Unit::Served | Unit::Lost => format!("{:.2} %", value * 100.0),
         }

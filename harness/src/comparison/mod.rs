@@ -11,20 +11,23 @@
 //! the middle 95 % of the results are the interval. A single run on each side only shows the
 //! variation within that run; several runs, made in turn, also show the variation between runs.
 //!
-//! Nights keep too little for that, and have too many figures for intervals of 95 %. Their samples
-//! (`case_figures`) are compared by the stricter rule in `series`, by suites and by `compare` alike.
+//! The intervals decide nothing. A regression follows from the samples in `case_figures`, by `rule` or
+//! by `turns`, for nights and for `compare` alike.
 
 mod bootstrap;
 pub(crate) mod case_figures;
 mod difference;
+mod groups;
 mod inputs;
 mod measure;
 pub(crate) mod nights;
 pub(crate) mod page;
 mod rank_test;
+pub(crate) mod rule;
 mod sample;
 pub(crate) mod series;
 pub(crate) mod text;
+pub(crate) mod turns;
 
 pub(crate) use difference::RunGroup;
 pub use difference::{Comparison, compare_groups};

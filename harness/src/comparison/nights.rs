@@ -6,10 +6,12 @@ use super::bootstrap::Estimate;
 use super::case_figures::CaseFigures;
 use super::difference::{self, Comparison, Difference, Row, RunGroup};
 use super::measure::Unit;
-use super::series::{Conditions, Kind, MILLION, SAMPLES_MIN, Series};
+use super::rule::Conditions;
+use super::series::{SAMPLES_MIN, Series};
+use super::turns::Turns;
 
-const METHOD: &str = "Each value is the median of a case's samples: one for each fault, or for each \
-    slice of quiet time. A difference is named by the rule for regressions in docs/reference/suites.md.";
+const METHOD: &str = "Each value is the median of a case's samples: one for each fault, for each \
+    slice of quiet time, or for each run. A difference is named by the rule for regressions in docs/reference/suites.md.";
 
 /// One side of the comparison.
 pub(crate) struct NightFigures {
@@ -18,22 +20,13 @@ pub(crate) struct NightFigures {
     pub(crate) cases: BTreeMap<String, CaseFigures>,
 }
 
-/// Something other than the system that can change this kind of figure from night to night.
-pub(crate) fn other_cause(case: &CaseFigures, kind: Kind) -> Option<&'static str> {
-    if case.inputs.are_drawn() {
-        Some("the setup or the load is random")
-    } else if !case.inputs.is_sealed() && kind != Kind::Failover {
-        Some("a real run depends on the machine")
-    } else {
-        None
-    }
-}
-
 /// The number of a night's figures that can be a regression; at least 1.
 pub(crate) fn decisive_figures(cases: &BTreeMap<String, CaseFigures>) -> usize {
     let of_case = |case: &CaseFigures| {
         let measured = case.series.values().filter(|series| series.count() >= SAMPLES_MIN);
-        measured.filter(|series| other_cause(case, series.kind).is_none()).count()
+        measured
+            .filter(|series| Conditions::between(case, case, 1).other_cause(series.kind).is_none())
+            .count()
     };
     cases.values().map(of_case).sum::<usize>().max(1)
 }
@@ -52,7 +45,8 @@ pub(crate) fn compare_nights(a: NightFigures, b: NightFigures) -> Comparison {
         for change in in_a.inputs.changes_to(&in_b.inputs) {
             changes.entry(change.to_string()).or_default().push(name);
         }
-        rows.extend(rows_of_case(name, in_a, in_b, figures));
+        let own = rows_of_case(in_a, in_b, &Turns::default(), figures).into_iter();
+        rows.extend(own.map(|row| Row { name: format!("{}: {name}", row.name), ..row }));
     }
     difference::withhold_praise_if_invalid(&mut rows, &a.runs, &b.runs);
     rows.sort_by_key(|row| (!row.is_regression, row.difference != Difference::Worse));
@@ -70,22 +64,25 @@ pub(crate) fn compare_nights(a: NightFigures, b: NightFigures) -> Comparison {
     }
 }
 
-fn rows_of_case(case: &str, a: &CaseFigures, b: &CaseFigures, figures: usize) -> Vec<Row> {
-    let is_sealed = a.inputs.is_sealed() && b.inputs.is_sealed();
-    let conditions = Conditions {
-        is_sealed,
-        has_same_plans: a.plans == b.plans,
-        runs_with_other_seeds: b.runs_with_other_seeds(&a.seeds),
-        figures,
-    };
+/// A row for each figure. `turns` has the runs of both sides that took turns.
+pub(super) fn rows_of_case(
+    a: &CaseFigures,
+    b: &CaseFigures,
+    turns: &Turns,
+    figures: usize,
+) -> Vec<Row> {
+    let conditions = Conditions::between(a, b, figures);
     let mut rows = Vec::new();
     for (figure, in_b) in &b.series {
         let Some(in_a) = a.series.get(figure) else { continue };
-        let mut row = row(format!("{figure}: {case}"), in_a, in_b, conditions);
-        if matches!(row.difference, Difference::Worse | Difference::Better) {
-            row.caveat = other_cause(a, in_a.kind)
-                .or(other_cause(b, in_b.kind))
-                .or(conditions.seed_cause(in_b.kind));
+        let mut row = row(figure.clone(), in_a, in_b, conditions);
+        match (turns.decide(figure, conditions), row.difference) {
+            (Some(true), _) => row.difference = Difference::Worse,
+            (Some(false), Difference::Worse) => row.difference = Difference::NotSeen,
+            (None, Difference::Worse | Difference::Better) => {
+                row.caveat = conditions.other_cause(in_b.kind)
+            }
+            _ => {}
         }
         row.is_regression = row.difference == Difference::Worse && row.caveat.is_none();
         rows.push(row);
@@ -95,13 +92,10 @@ fn rows_of_case(case: &str, a: &CaseFigures, b: &CaseFigures, figures: usize) ->
 }
 
 fn row(name: String, a: &Series, b: &Series, conditions: Conditions) -> Row {
-    let unit = if b.kind == Kind::Unserved { Unit::Served } else { Unit::Nanoseconds };
-    let value = |series: &Series| match series.kind {
-        Kind::Unserved => 1.0 - series.median() as f64 / MILLION as f64,
-        _ => series.median() as f64,
-    };
+    let unit = Unit::of(b.kind);
+    let value = |series: &Series| series.kind.value(series.median());
     let point = |value| Estimate { value, low: value, high: value };
-    let is_measured = a.count().min(b.count()) >= SAMPLES_MIN;
+    let is_measured = a.is_measured() && b.is_measured();
     Row {
         name,
         unit,

@@ -8,6 +8,7 @@ use report::figures::{FaultFigures, Measurement, Operations, Outage, Outcome, Ph
 use report::numbers::LatencyScope;
 use workloads::checker::Verdict;
 
+use super::case_figures::CaseFigures;
 use super::inputs;
 use crate::run::records::find_runs::find_runs;
 use report::recorded_run::{self, ReadRunError, RecordedRun};
@@ -56,6 +57,10 @@ pub struct Sample {
     pub(super) faults: Vec<FaultFigures>,
     /// Sentences about what limits its figures.
     pub(super) notes: Vec<String>,
+    /// The samples for the rule for regressions.
+    pub(super) figures: CaseFigures,
+    /// The time of its start, in RFC 3339.
+    pub(super) started: String,
 }
 
 /// The data of a few seconds of a run.
@@ -105,6 +110,7 @@ impl Group {
 fn sample(folder: &Path, run: &RecordedRun, verdict: Option<Verdict>) -> Sample {
     let measurement = Measurement::of_run(folder, run);
     let blocks = blocks(&measurement);
+    let samples = CaseFigures::of_run(folder, run, &measurement);
     let figures = measurement.figures;
     let recovery = |fault: &FaultFigures| Some((fault.kind.clone(), fault.recovery?.time));
     Sample {
@@ -117,6 +123,8 @@ fn sample(folder: &Path, run: &RecordedRun, verdict: Option<Verdict>) -> Sample 
         write_outage: figures.write_outage,
         faults: figures.faults,
         notes: figures.notes,
+        figures: samples,
+        started: run.info.started.clone(),
     }
 }
 
@@ -133,12 +141,12 @@ fn latency_scope(phase: &Phase) -> Option<LatencyScope> {
 
 /// Divides the operations into blocks by their due times.
 fn blocks(measurement: &Measurement<'_>) -> Vec<Block> {
-    let length = measurement.figures.load_end.max(1);
+    let length = measurement.figures.load_end.saturating_sub(measurement.warm_up).max(1);
     let count = length.div_ceil(BLOCK);
     let mut blocks: Vec<Block> = (0..count)
         .map(|position| Block { length: BLOCK.min(length - position * BLOCK), ..Block::default() })
         .collect();
-    let at = |time: u64| (time / BLOCK).min(count - 1) as usize;
+    let at = |time: u64| ((time - measurement.warm_up) / BLOCK).min(count - 1) as usize;
     for operation in &measurement.operations {
         let block = &mut blocks[at(operation.due)];
         block.invoked += u64::from(operation.outcome != Outcome::Dropped);

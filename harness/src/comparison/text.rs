@@ -6,6 +6,7 @@ use super::bootstrap::Estimate;
 use super::difference::{Comparison, Difference, Row, RunGroup, verdicts};
 use super::measure::Unit;
 use super::series::NOT_SERVED;
+use super::turns::{PAIRS_MAX, PAIRS_MIN};
 
 /// The whole text, which ends with a newline.
 pub(crate) fn render(comparison: &Comparison) -> String {
@@ -41,6 +42,10 @@ pub(crate) fn render(comparison: &Comparison) -> String {
     }
     if comparison.regressions() > 0 {
         text.push('\n');
+    } else if comparison.needs_turns() {
+        text.push_str(&format!("\nundecided: the machine may have slowed B\nhint: run A and B in turns, {PAIRS_MIN} to {PAIRS_MAX} times each\n"));
+    } else if comparison.has_evidence() && !comparison.may_serve_less() {
+        text.push_str("\nno figure has regressed\n");
     }
     if !comparison.has_evidence() {
         text.push_str("\nunknown: too little data to compare\n");

@@ -16,7 +16,7 @@ use crate::suites::archive::figures_of;
 pub(crate) struct CompareSpec {
     #[command(flatten)]
     pub(crate) args: CompareArgs,
-    /// Exit with 1 if B is clearly worse: by more than 20 %, or 2 points of availability
+    /// Exit with 1 if a figure of B has regressed, by the same rule as in a suite
     #[arg(long)]
     pub(crate) fail_on_regression: bool,
 }
@@ -40,11 +40,12 @@ pub struct CompareArgs {
 
 /// Compares two nights or two groups of runs. Having nothing to compare is a failure.
 pub(crate) fn run(CompareSpec { args, fail_on_regression }: &CompareSpec) -> anyhow::Result<Tally> {
-    let comparison = match (figures_of(&args.a), figures_of(&args.b)) {
-        (Some(a), Some(b)) if a.cases.keys().any(|case| b.cases.contains_key(case)) => {
-            compare_nights(a, b)
-        }
-        _ => compare_groups(&Group::read(&args.a)?, &Group::read(&args.b)?),
+    let nights = figures_of(&args.a).zip(figures_of(&args.b));
+    let nights = nights.filter(|(a, b)| a.cases.keys().any(|case| b.cases.contains_key(case)));
+    let could_take_turns = nights.is_none();
+    let comparison = match nights {
+        Some((a, b)) => compare_nights(a, b),
+        None => compare_groups(&Group::read(&args.a)?, &Group::read(&args.b)?),
     };
     if let Some(path) = &args.page {
         files::write_atomically(path, page::render(&comparison).as_bytes())?;
@@ -57,6 +58,7 @@ pub(crate) fn run(CompareSpec { args, fail_on_regression }: &CompareSpec) -> any
     if *fail_on_regression && comparison.regressions() > 0 {
         return Ok(Tally::from(Exit::Invalid));
     }
-    let is_undecided = *fail_on_regression && comparison.may_serve_less();
+    let is_undecided = *fail_on_regression
+        && (comparison.may_serve_less() || could_take_turns && comparison.needs_turns());
     Ok(if comparison.has_evidence() && !is_undecided { Tally::done() } else { Tally::planned(1) })
 }

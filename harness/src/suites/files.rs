@@ -10,6 +10,7 @@ use super::trends::{self, Named};
 use super::{index, junit, released, sample_report};
 use crate::campaign::folder::{INDEX, JUNIT, Night, Nights};
 use crate::campaign::run_record::RunRecord;
+use crate::comparison::case_figures::CaseFigures;
 use crate::night::bug_report;
 use crate::night::item::Conclusion;
 
@@ -38,10 +39,13 @@ impl Record {
             && is_judged
             && run.figures.is_some()
             && !run.repetition
-            && let Err(error) =
-                self.figures.entry(run.case.clone()).or_default().read_run(&night.path.join(folder))
         {
-            output::note(&format!("warning: the night lacks the figures of a run: {error}"));
+            match CaseFigures::read(&night.path.join(folder)) {
+                Ok(figures) => self.figures.entry(run.case.clone()).or_default().add(&figures),
+                Err(error) => {
+                    output::note(&format!("warning: the night lacks the figures of a run: {error}"))
+                }
+            }
         }
         self.runs.push(run);
     }

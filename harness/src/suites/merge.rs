@@ -88,6 +88,7 @@ fn joined(mut whole: Record, mut other: Record) -> Record {
     whole.started = whole.started.min(other.started);
     whole.cases.append(&mut other.cases);
     whole.figures.append(&mut other.figures);
+    whole.turns.append(&mut other.turns);
     whole.runs.append(&mut other.runs);
     other.skipped.retain(|new| whole.skipped.iter().all(|known| known.case != new.case));
     whole.skipped.append(&mut other.skipped);

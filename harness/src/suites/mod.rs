@@ -20,6 +20,7 @@ pub(crate) mod definition;
 mod files;
 mod index;
 mod junit;
+mod last_good;
 pub(crate) mod merge;
 mod names;
 pub(crate) mod night;

@@ -11,6 +11,7 @@ use report::words;
 
 use super::definition::{self, Case, Suite};
 use super::files::records;
+use super::last_good::LastGood;
 use super::record::{CaseRecord, FORMAT, NightRecord, Record, Skipped};
 use super::regressions::RegressionArgs;
 use super::rounds::{Rounds, failed_seeds};
@@ -70,6 +71,10 @@ pub(crate) struct SuiteSpec {
     /// time for the runs, and without --shard at least 1m]
     #[arg(long, value_parser = duration, value_name = "TIME")]
     pub(crate) explain_budget: Option<Duration>,
+    /// Run each case without faults in turns with this version of the system: its programs, as for
+    /// `run --programs`, or its description
+    #[arg(long, value_name = "PATH")]
+    pub(crate) last_good: Option<PathBuf>,
     /// Fail for each `sometimes`, `reachable` or `always` assertion that no run reaches
     #[arg(long)]
     pub(crate) fail_unreached: bool,
@@ -89,6 +94,7 @@ pub(crate) struct Selection {
     skipped: Vec<Skipped>,
     /// The record of a new shard, with `--shard`.
     shard: Option<ShardRecord>,
+    last_good: Option<LastGood>,
 }
 
 /// A night that has ended.
@@ -126,13 +132,15 @@ impl Selection {
             Some(subject) => select::for_system(&mut suite, subject)?,
             None => Vec::new(),
         };
+        let last_good =
+            spec.last_good.as_deref().map(|path| LastGood::new(path, &suite.cases)).transpose()?;
         let Some(shard) = spec.shard.shard else {
-            return Ok(Selection { suite, skipped, shard: None });
+            return Ok(Selection { suite, skipped, shard: None, last_good });
         };
         let system = subject.as_ref().map(|subject| subject.description.as_ref());
         let record = ShardRecord::new(&suite.name, shard, split::plan(&suite.cases), system);
         suite.cases = split::cases_of(shard, &suite.cases)?;
-        Ok(Selection { suite, skipped, shard: Some(record) })
+        Ok(Selection { suite, skipped, shard: Some(record), last_good })
     }
 
     pub(crate) fn listing(&self) -> String {
@@ -141,7 +149,7 @@ impl Selection {
 
     /// Makes the runs, and writes their pages. Must be called while the process has one thread.
     pub(crate) fn run(self, spec: &SuiteSpec) -> anyhow::Result<Ended> {
-        let Selection { mut suite, mut skipped, shard } = self;
+        let Selection { mut suite, mut skipped, shard, last_good } = self;
         let systems = Systems::read(&suite.cases, &spec.out)?;
         let accepted = systems.accepted(&spec.accepted)?;
         let has_sealed = suite.cases.iter().any(|case| case.spec.is_sealed());
@@ -206,6 +214,9 @@ impl Selection {
         make_runs(&runs, &mut source, spec, limits)?;
 
         let mut record = source.record;
+        if let Some(last_good) = last_good {
+            record.turns = last_good.take_turns(&runs, &suite.cases, &record, &night.path)?;
+        }
         record.finished = (!runs.is_stopped()).then(now);
         let conclusion = record.publish(&home, &night, &earlier, history, spec.regressions)?;
         let mut tally = conclusion.tally();
@@ -315,7 +326,7 @@ fn open(spec: &SuiteSpec, is_fresh: bool, suite: &Suite, home: &Nights) -> anyho
 /// The default number of concurrent runs.
 fn default_jobs(cases: &[Case], cores: usize) -> usize {
     let limit = |case: &Case| {
-        if !case.spec.is_sealed() && (case.spec.rate == 0.0 || case.spec.scenario.is_some()) {
+        if !case.spec.is_sealed() && case.spec.scenario.is_some() {
             // A run at full speed keeps about four cores busy, and a scenario may ask for that.
             cores / 4
         } else {
@@ -341,7 +352,7 @@ mod tests {
             [2, 8, 64].map(|cores| default_jobs(&cases, cores))
         };
         assert_eq!(with("--system=etcd"), [2, 8, 16]);
-        assert_eq!(with("--rate=0"), [1, 2, 16]);
+        assert_eq!(with("--scenario=leader-kills"), [1, 2, 16]);
     }
 
     #[test]

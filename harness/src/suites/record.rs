@@ -8,6 +8,7 @@ use report::exit_code::Exit;
 use report::words;
 use serde::{Deserialize, Serialize};
 
+use super::last_good::{self, CaseTurns};
 use super::regressions::Changes;
 use crate::campaign::job_summary::JobSummary;
 use crate::campaign::run_record::RunRecord;
@@ -93,6 +94,9 @@ pub(super) struct Record {
     /// By [`CaseRecord::id`]. Empty in the records of earlier releases.
     #[serde(default)]
     pub(super) figures: BTreeMap<String, CaseFigures>,
+    /// By [`CaseRecord::id`], with `--last-good`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) turns: BTreeMap<String, CaseTurns>,
     #[serde(default)]
     pub(super) changes: Changes,
     /// The case and the seed of the run whose report the night keeps.
@@ -129,7 +133,7 @@ impl Record {
     /// The items of the judge, and the regressions.
     pub(super) fn conclusion(&self) -> Conclusion {
         let mut conclusion = self.judge.conclude(self.finished.is_some(), self.merged.as_ref());
-        conclusion.items.extend(self.changes.items(self));
+        conclusion.items.extend(self.changes.items(self).chain(last_good::gaps(self)));
         conclusion.items.sort_by_key(|item| (item.kind == ItemKind::Past, !item.fails()));
         conclusion.notes.extend([
             Note::new("failover", "Failover", self.failover_lines()),
@@ -157,7 +161,16 @@ impl Record {
         if have_runs_passed && !self.not_run().is_empty() {
             parts.push(self.cases_run());
         }
+        parts.extend(self.lacks_baseline().then(|| "no baseline".to_owned()));
         parts.join(", ")
+    }
+
+    /// Whether it has figures, and could compare none of them.
+    pub(super) fn lacks_baseline(&self) -> bool {
+        self.finished.is_some()
+            && !self.figures.is_empty()
+            && self.changes.compared == 0
+            && !self.changes.options.new_baseline
     }
 
     /// `summary.md` of the night in this folder.
@@ -166,7 +179,7 @@ impl Record {
         let figures = words::counted(self.changes.compared as u64, "figure");
         let Record { version, seed, .. } = self;
         let totals = format!(
-            "{}. {figures} had a baseline in earlier nights. Breakwater {version}, suite seed {seed}.",
+            "{}. {figures} had a baseline. Breakwater {version}, suite seed {seed}.",
             self.totals()
         );
         conclusion.markdown(&title, &totals, folder)

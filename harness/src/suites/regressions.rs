@@ -12,8 +12,10 @@ use serde::{Deserialize, Serialize};
 use super::record::{NightRecord, Record};
 use super::trends;
 use crate::comparison::case_figures::CaseFigures;
-use crate::comparison::nights::{decisive_figures, other_cause};
-use crate::comparison::series::{Conditions, Kind, NOT_SERVED, SAMPLES_MIN, Series};
+use crate::comparison::nights::decisive_figures;
+use crate::comparison::rule::Conditions;
+use crate::comparison::series::{Kind, NOT_SERVED, Series};
+use crate::comparison::turns::Pairs;
 use crate::night::item::{Age, Item, Kind as ItemKind, Status};
 
 /// Most nights in a baseline.
@@ -64,9 +66,21 @@ pub(super) struct Change {
     /// The same nights for the table; empty in the records of earlier releases.
     #[serde(default)]
     age: Age,
+    /// Whether runs in turns with the last good version have shown it. Only they can end it.
+    #[serde(default)]
+    is_from_turns: bool,
 }
 
 impl Change {
+    fn ongoing(&self) -> Change {
+        Change { age: Age { status: Status::Ongoing, ..self.age.clone() }, ..self.clone() }
+    }
+
+    /// The line about its end.
+    fn end(&self, now: &Series) -> String {
+        format!("{}: {} is {}", self.case, self.figure, now.median_text())
+    }
+
     /// Such as `register kill: failover after kill went from 600 ms to 1.8 s (x 3.00)`.
     pub(super) fn title(&self) -> String {
         format!("{}: {}", self.case, self.amount())
@@ -78,7 +92,10 @@ impl Change {
         let mut text =
             format!("{figure} went from {} to {}", baseline.median_text(), now.median_text());
         if now.kind != Kind::Unserved && baseline.median() > 0 && now.median() < NOT_SERVED {
-            text += &format!(" (x {:.2})", now.median() as f64 / baseline.median() as f64);
+            text += &format!(
+                " (x {:.2})",
+                now.kind.value(now.median()) / now.kind.value(baseline.median())
+            );
         }
         text
     }
@@ -91,6 +108,9 @@ impl Change {
             self.baseline.count(),
             self.now.count()
         );
+        if self.is_from_turns {
+            text += " They ran in turns; only a night with --last-good or --new-baseline ends this regression.";
+        }
         if !self.inputs.is_empty() {
             text += &format!(" Also changed: {}.", self.inputs.join("; "));
         }
@@ -144,58 +164,73 @@ impl Changes {
             return changes;
         }
         let figures = decisive_figures(&record.figures);
-        for (case, tonight) in &record.figures {
-            let history =
-                CaseHistory { case, tonight, earlier: comparable(case, tonight, earlier) };
-            for figure in tonight.series.keys() {
-                changes.add(&history, figure, figures, record, name);
+        let not_run = CaseFigures::default();
+        for case in BTreeSet::from_iter(record.figures.keys().chain(record.turns.keys())) {
+            let tonight = record.figures.get(case).unwrap_or(&not_run);
+            let history = CaseHistory {
+                case,
+                tonight,
+                earlier: comparable(case, tonight, earlier),
+                record,
+                name,
+            };
+            let turns = record.turns.get(case).map(|it| it.figures.clone()).unwrap_or_default();
+            for figure in BTreeSet::from_iter(tonight.series.keys().chain(turns.0.keys())) {
+                let is_decided =
+                    turns.decide(figure, Conditions::between(tonight, tonight, figures)).is_some();
+                let was_from_turns = history.open(figure).is_some_and(|it| it.is_from_turns);
+                match turns
+                    .0
+                    .get(figure)
+                    .filter(|it| is_decided || was_from_turns && it.is_worse().is_some())
+                {
+                    Some(pairs) => changes.add_turns(&history, figure, pairs),
+                    None => changes.add(&history, figure, figures),
+                }
             }
         }
         changes.regressions.sort_by_key(|change| change.now.kind);
         changes
     }
 
-    fn add(
-        &mut self,
-        history: &CaseHistory<'_>,
-        figure: &str,
-        figures: usize,
-        record: &Record,
-        name: &str,
-    ) {
-        let CaseHistory { case, tonight, .. } = *history;
-        let now = tonight.series[figure].clone();
-        let measured = history.earlier.iter().filter(|it| it.figures.series.contains_key(figure));
-        let Some(last) = measured.clone().next() else { return };
+    fn add_turns(&mut self, history: &CaseHistory<'_>, figure: &str, pairs: &Pairs) {
         self.compared += 1;
-        let good = measured.filter(|it| it.night.record.changes.regression(case, figure).is_none());
-        let good = Vec::from_iter(good.take(BASELINE_NIGHTS));
+        let Pairs { baseline, now, .. } = pairs.clone();
+        let open = history.open(figure);
+        if pairs.is_worse() == Some(true) {
+            let change =
+                open.map_or_else(|| history.change(figure, &baseline, &now), Change::ongoing);
+            self.regressions.push(Change { baseline, now, is_from_turns: true, ..change });
+        } else {
+            self.ended.extend(open.map(|open| open.end(&now)));
+        }
+    }
+
+    fn add(&mut self, history: &CaseHistory<'_>, figure: &str, figures: usize) {
+        let CaseHistory { case, tonight, .. } = *history;
+        let Some((now, last)) = tonight.series.get(figure).zip(history.measured(figure).next())
+        else {
+            return;
+        };
+        self.compared += 1;
+        let against =
+            |earlier: &EarlierCase<'_>| Conditions::between(earlier.figures, tonight, figures);
+        if let Some(open) = history.open(figure) {
+            return self.follow(open, now, against(last));
+        }
+        let mut good = Vec::from_iter(
+            history
+                .measured(figure)
+                .filter(|it| it.night.record.changes.regression(case, figure).is_none()),
+        );
+        if now.kind == Kind::Cpu && good.iter().any(|it| !against(it).has_other_processor) {
+            good.retain(|it| !against(it).has_other_processor);
+        }
+        good.truncate(BASELINE_NIGHTS);
         let seeds =
             BTreeSet::from_iter(good.iter().flat_map(|it| it.figures.seeds.iter().copied()));
-        let conditions = Conditions {
-            is_sealed: tonight.inputs.is_sealed(),
-            has_same_plans: last.figures.plans == tonight.plans,
-            runs_with_other_seeds: tonight.runs_with_other_seeds(&seeds),
-            figures,
-        };
-        if let Some(open) = last.night.record.changes.regression(case, figure) {
-            // A night with fewer runs must not end a regression by its wider margin.
-            let conditions =
-                Conditions { runs_with_other_seeds: open.runs_with_other_seeds, ..conditions };
-            if now.is_back_at(&open.baseline, conditions) {
-                self.ended.push(format!("{case}: {figure} is {}", now.median_text()));
-            } else {
-                // Too few samples, or samples that were cut short early, say nothing new.
-                let is_news = now.count() >= SAMPLES_MIN && now.median() > open.baseline.median();
-                let now = if is_news { now } else { open.now.clone() };
-                self.regressions.push(Change {
-                    now,
-                    age: Age { status: Status::Ongoing, ..open.age.clone() },
-                    ..open.clone()
-                });
-            }
-            return;
-        }
+        let runs_with_other_seeds = tonight.runs_with_other_seeds(&seeds);
+        let conditions = Conditions { runs_with_other_seeds, ..against(good[0]) };
         let nightly = Vec::from_iter(good.iter().map(|it| &it.figures.series[figure]));
         let mut baseline = Series::new(now.kind, Vec::new());
         for (position, series) in nightly.iter().enumerate() {
@@ -204,27 +239,31 @@ impl Changes {
                 baseline.extend(series);
             }
         }
-        if !now.is_worse_than(&baseline, conditions) {
-            return;
+        if now.is_worse_than(&baseline, conditions) {
+            let change = Change { runs_with_other_seeds, ..history.change(figure, &baseline, now) };
+            match conditions.other_cause(now.kind) {
+                Some(cause) => self.uncertain.push(format!("{}; {cause}", change.title())),
+                None => self.regressions.push(change),
+            }
         }
-        let change = Change {
-            case: case.to_owned(),
-            figure: figure.to_owned(),
-            baseline,
-            now,
-            runs_with_other_seeds: conditions.runs_with_other_seeds,
-            since: record.label(name),
-            age: Age {
-                status: Status::New,
-                last_good: Some(last.night.record.judge.commit_or(&last.night.name)),
-                first_bad: Some(record.judge.commit_or(name)),
-            },
-            last_good: last.night.record.label(&last.night.name),
-            inputs: changed_inputs(last.figures, tonight),
-        };
-        match other_cause(tonight, change.now.kind).or(conditions.seed_cause(change.now.kind)) {
-            Some(cause) => self.uncertain.push(format!("{}; {cause}", change.title())),
-            None => self.regressions.push(change),
+    }
+
+    /// Ends a regression of the last night, or carries it on.
+    fn follow(&mut self, open: &Change, now: &Series, conditions: Conditions) {
+        // A night with fewer runs must not end a regression by its wider margin.
+        let conditions =
+            Conditions { runs_with_other_seeds: open.runs_with_other_seeds, ..conditions };
+        if open.is_from_turns {
+            self.regressions.push(open.ongoing());
+        } else if now.is_back_at(&open.baseline, conditions) {
+            self.ended.push(open.end(now));
+        } else {
+            // Too few samples, or samples that were cut short early, say nothing new.
+            let is_news = now.is_measured() && now.median() > open.baseline.median();
+            self.regressions.push(Change {
+                now: if is_news { now } else { &open.now }.clone(),
+                ..open.ongoing()
+            });
         }
     }
 }
@@ -234,6 +273,43 @@ struct CaseHistory<'a> {
     tonight: &'a CaseFigures,
     /// Newest first.
     earlier: Vec<EarlierCase<'a>>,
+    /// This night, and the name of its folder.
+    record: &'a Record,
+    name: &'a str,
+}
+
+impl CaseHistory<'_> {
+    fn measured(&self, figure: &str) -> impl Iterator<Item = &EarlierCase<'_>> {
+        self.earlier.iter().filter(move |it| it.figures.series.contains_key(figure))
+    }
+
+    /// The regression that the figure had when it was last measured.
+    fn open(&self, figure: &str) -> Option<&Change> {
+        self.measured(figure).next()?.night.record.changes.regression(self.case, figure)
+    }
+
+    /// A change that begins with this night.
+    fn change(&self, figure: &str, baseline: &Series, now: &Series) -> Change {
+        let last = self.measured(figure).next();
+        Change {
+            case: self.case.to_owned(),
+            figure: figure.to_owned(),
+            baseline: baseline.clone(),
+            now: now.clone(),
+            runs_with_other_seeds: None,
+            since: self.record.label(self.name),
+            age: Age {
+                status: Status::New,
+                last_good: last.map(|it| it.night.record.judge.commit_or(&it.night.name)),
+                first_bad: Some(self.record.judge.commit_or(self.name)),
+            },
+            last_good: last.map_or("the version of --last-good".to_owned(), |it| {
+                it.night.record.label(&it.night.name)
+            }),
+            inputs: last.map(|it| changed_inputs(it.figures, self.tonight)).unwrap_or_default(),
+            is_from_turns: false,
+        }
+    }
 }
 
 struct EarlierCase<'a> {
@@ -420,5 +496,19 @@ mod tests {
         let regressions = nights.iter().flat_map(|night| &night.record.changes.regressions);
         let starts = std::collections::BTreeSet::from_iter(regressions.map(|change| &change.since));
         assert!(starts.len() <= 1, "{starts:?}");
+    }
+
+    #[test]
+    fn cpu_time_is_compared_on_one_model_of_processor() {
+        let on = |processor: &str, ms| {
+            let mut night =
+                CaseFigures { inputs: Default::default(), ..figures("real", Kind::Cpu, ms) };
+            night.inputs.add(&[("processor".to_owned(), processor.to_owned())].into());
+            night
+        };
+        let mut nights = Vec::new();
+        assert!(add(&mut nights, on("fast", 1), FAILING).lacks_baseline());
+        assert!(!add(&mut nights, on("slow", 4), FAILING).changes.fails());
+        assert!(add(&mut nights, on("fast", 4), FAILING).changes.fails());
     }
 }

@@ -18,10 +18,17 @@ fn job(case: &Case, seed: u64) -> Job {
         name = format!("{}-{:x}", &name[..NAME_MAX / 2], stream(0, id));
     }
     let mut job = Job::new(id, case.spec.clone(), seed, format!("{name}-{seed}"));
+    // Other runs would lower its throughput, and it would starve them.
+    job.is_alone = !case.spec.is_sealed() && case.spec.rate == 0.0;
     if case.record.has_option("seed") {
         job.spec.seed = case.spec.seed;
     }
     job
+}
+
+/// The run that both versions of the system make in this pair of turns.
+pub(super) fn turn(case: &Case, seed: u64, pair: usize) -> Job {
+    job(case, stream(seed, &format!("turn {pair}")) % SEEDS)
 }
 
 /// For each case that showed a defect the last time, a run with the same seed.

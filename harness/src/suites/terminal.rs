@@ -46,6 +46,9 @@ pub(super) fn last_lines(
 ) -> String {
     let [valid, invalid, other] = record.counts();
     let mut text = format!("suite {}: {}\n", record.suite, record.cases_run());
+    if record.lacks_baseline() {
+        text += "no baseline: no earlier night has these cases, so no figure was compared\n";
+    }
     text += &conclusion.terminal(&night.path);
     let not_run = record.not_run().len();
     if record.finished.is_none() {

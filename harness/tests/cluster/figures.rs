@@ -24,10 +24,8 @@ pub(crate) fn tests() -> Vec<Test> {
     ]
 }
 
-/// Runs `scripted.py`. The options are separated by semicolons.
-#[track_caller]
-fn run(script: &str, options: &str, code: i32) -> TestFolder {
-    let dir = TestFolder::new();
+/// Writes `scripted.toml`.
+pub(crate) fn describe(dir: &TestFolder, script: &str) {
     let description = format!(
         r#"
         format = 2
@@ -39,6 +37,13 @@ fn run(script: &str, options: &str, code: i32) -> TestFolder {
     );
     fs::write(dir.path().join("scripted.toml"), description).expect("the folder is ours");
     fs::write(dir.path().join("scripted.py"), include_str!("scripted.py")).expect("it is ours");
+}
+
+/// Runs `scripted.py`. The options are separated by semicolons.
+#[track_caller]
+pub(crate) fn run(script: &str, options: &str, code: i32) -> TestFolder {
+    let dir = TestFolder::new();
+    describe(&dir, script);
     let usual = "--adapter=scripted.toml --world=sealed --nodes=1 --keys=1 --faults=none --seed=1";
     dir.expect_run(code, &Vec::from_iter(usual.split(' ').chain(options.split("; "))));
     dir

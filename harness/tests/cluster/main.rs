@@ -22,6 +22,7 @@ mod combined;
 mod compose;
 mod containers;
 mod controls;
+mod costs;
 mod damaged_states;
 mod debugging;
 mod described;
@@ -108,6 +109,7 @@ fn tests() -> Vec<test_runner::Test> {
         controls::tests(),
         doctor::tests(),
         figures::tests(),
+        costs::tests(),
         first_steps::tests(),
         manual::tests(),
         program_name::tests(),

@@ -8,6 +8,11 @@ Usage: scripted.py IP PORT DATA SCRIPT
   slow-start   after a restart, everything is turned away for 12 s
   loses        requests are never answered from 3 s to 6 s, and from 8 s to 11 s
   degrades     from 3 s on, two of three requests are turned away
+  syncs-N      each write is synced N times
+  leaks        each request keeps 1 MiB
+  burns        each request computes for a few milliseconds
+  stalls       all requests wait from 3 s to 4 s
+  forks        each request has a child that computes, and adds its CPU time to the file "cpu"
 """
 
 import itertools
@@ -37,6 +42,8 @@ class Registers:
         self.first_request = 0.0
         self.numbers = itertools.count()
         self.lock = threading.Lock()
+        self.data = data
+        self.kept: list[bytes] = []
 
     def answer(self, request: Message) -> Message:
         now = time.monotonic()
@@ -55,8 +62,28 @@ class Registers:
             return UNAVAILABLE
         if self.script == "delays":
             time.sleep(0.1 if next(self.numbers) % 4 else 0.2)
+        if self.script == "stalls" and 3 <= age < 4:
+            time.sleep(4 - age)
         with self.lock:
+            self.spend(request["f"])
             return self.apply(request["f"], request["key"], request["value"])
+
+    def spend(self, function: str) -> None:
+        if self.script.startswith("syncs-") and function != "read":
+            for _ in range(int(self.script.removeprefix("syncs-"))):
+                os.fsync(self.log)
+        elif self.script == "leaks":
+            self.kept.append(b"x" * 2**20)
+        elif self.script == "burns":
+            sum(range(300_000))
+        elif self.script == "forks":
+            child = os.fork()
+            if child == 0:
+                sum(range(1_000_000))
+                os._exit(0)
+            used = os.wait4(child, 0)[2]
+            with open(f"{self.data}/cpu", "a") as file:
+                print(used.ru_utime + used.ru_stime, file=file)
 
     def apply(self, function: str, key: int, value: Any) -> Message:
         if function == "read":

@@ -67,6 +67,12 @@ impl Disk {
         self.folder.join("disk/data")
     }
 
+    /// The same behind the file system, where no fault affects a reader.
+    #[doc(hidden)]
+    pub fn stored_data(&self) -> PathBuf {
+        self.device.content().join("data")
+    }
+
     /// The root of the disk, a directory.
     pub fn root(&self) -> PathBuf {
         self.folder.join("disk")
@@ -206,7 +212,7 @@ impl Disk {
     /// The files in the data directory that are not empty, by their paths in it, ascending. The node
     /// may be running.
     pub fn files(&self) -> Result<Vec<PathBuf>, PlatformError> {
-        let data = self.device.content().join("data");
+        let data = self.stored_data();
         file_names(&data).map_err(os("list the files in", &data))
     }
 
@@ -234,7 +240,7 @@ impl Disk {
     ) -> Result<(), PlatformError> {
         self.check_mounted()?;
         self.begin_phase(Usage::Unused);
-        let stored = self.device.content().join("data");
+        let stored = self.stored_data();
         rot.add(&self.data(), &stored, bits, rng).map_err(os("flip a bit in", &self.data()))
     }
 
@@ -246,7 +252,7 @@ impl Disk {
     /// Reads the node's files, so that [`Disk::lose_data`] can tell which bytes are newer. The node
     /// may be running.
     pub fn baseline(&self) -> Result<Baseline, PlatformError> {
-        let data = self.device.content().join("data");
+        let data = self.stored_data();
         Baseline::read(&data).map_err(os("read the files in", &data))
     }
 
@@ -289,7 +295,7 @@ impl Disk {
         self.begin_phase(Usage::Unused);
         self.device.unmount()?;
         self.sync_all();
-        let data = self.device.content().join("data");
+        let data = self.stored_data();
         let changed = change(&data).map_err(os("change a file in", &data));
         // A sealed world records the changes of the harness too.
         self.sync_all();

@@ -10,6 +10,7 @@ use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use parking_lot::{Mutex, MutexGuard};
 
 use super::log_pipe::LogPipe;
+use super::meter::Meter;
 use super::notifications::Listener;
 use super::spawner::Spawner;
 use super::stub::{Isolation, Stub, StubPlan};
@@ -52,6 +53,7 @@ pub(crate) struct NodeProcesses {
     machines: Option<Mutex<Machines>>,
     /// The output of each node's last start. A slot may be locked for seconds.
     logs: Mutex<BTreeMap<NodeId, Arc<LogPipe>>>,
+    meters: Mutex<BTreeMap<NodeId, Arc<Meter>>>,
 }
 
 /// The running process of a node, or the exit status of the last one.
@@ -70,6 +72,7 @@ struct Running {
     stub: Stub,
     main: i32,
     log: Arc<LogPipe>,
+    meter: Arc<Meter>,
     /// Whether the whole node was stopped. /proc does not show it for a main process inside
     /// vfork(2).
     paused: bool,
@@ -100,7 +103,16 @@ impl NodeProcesses {
         };
         let watcher = Watcher::start(listener)?;
         let logs = Mutex::default();
-        Ok(NodeProcesses { containment, spawner, watcher, slots, clocks: None, machines, logs })
+        Ok(NodeProcesses {
+            containment,
+            spawner,
+            watcher,
+            slots,
+            clocks: None,
+            machines,
+            logs,
+            meters: Mutex::default(),
+        })
     }
 
     /// Gives every node that is started from now on a clock that can be set.
@@ -191,6 +203,7 @@ impl NodeProcesses {
     fn kill_locked(&self, node: NodeId, slot: &mut Slot) -> Result<ProcessState, PlatformError> {
         slot.reap()?;
         if let Some(running) = &slot.running {
+            running.meter.stop();
             match self.containment {
                 // The namespace ends with its pid 1.
                 Containment::Namespaces(_) => {
@@ -239,7 +252,9 @@ impl ProcessControl for NodeProcesses {
         // If the node ended before it could be inspected, reap() notices.
         let main = main.unwrap_or(stub.pid);
         slot.status = None;
-        slot.running = Some(Running { stub, main, log, paused: false });
+        let meter = Arc::clone(self.meters.lock().entry(node).or_default());
+        meter.start(stub.pid);
+        slot.running = Some(Running { stub, main, log, meter, paused: false });
         slot.reap()?;
         Ok(slot.state())
     }
@@ -260,6 +275,12 @@ impl ProcessControl for NodeProcesses {
         if let Some(log) = log {
             log.flush();
         }
+    }
+
+    fn resources(&self) -> BTreeMap<NodeId, resources::Used> {
+        let Ok(tree) = tree::Tree::read() else { return BTreeMap::new() };
+        let meters = self.meters.lock().clone();
+        meters.into_iter().map(|(node, meter)| (node, meter.sample(&tree))).collect()
     }
 
     fn gives_own_tmp(&self) -> bool {
@@ -338,6 +359,7 @@ impl Slot {
         // The stub ends a moment after its main process.
         if matches!(tree::state(running.main), None | Some(b'Z' | b'X')) {
             running.ended_within(EFFECT_TIMEOUT)?;
+            running.meter.stop();
         }
         let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG;
         let status = waitid(Id::PIDFd(running.stub.pidfd.as_fd()), flags)
@@ -352,6 +374,7 @@ impl Slot {
             | WaitStatus::Continued(_)
             | WaitStatus::StillAlive => return Ok(()),
         };
+        running.meter.stop();
         self.status = Some(status);
         self.running = None;
         Ok(())

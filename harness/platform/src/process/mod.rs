@@ -12,6 +12,7 @@ mod children;
 mod control;
 pub(crate) mod image;
 mod log_pipe;
+mod meter;
 mod notifications;
 mod spawner;
 mod stub;

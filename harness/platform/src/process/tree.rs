@@ -10,23 +10,34 @@ use procfs::process::{Process, all_processes};
 /// State letters of /proc: `R`, `S`, `D`, `T`, `Z`, ...
 type State = u8;
 
+/// The parent of every process.
+pub(super) struct Tree(BTreeMap<i32, i32>);
+
+impl Tree {
+    pub(super) fn read() -> io::Result<Tree> {
+        // A process that has ended since the directory was read is not an error.
+        let all = all_processes().map_err(io::Error::other)?.flat_map(|process| process?.stat());
+        Ok(Tree(all.map(|stat| (stat.pid, stat.ppid)).collect()))
+    }
+
+    /// `root` and its descendants, with parents before their children.
+    pub(super) fn family(&self, root: i32) -> Vec<i32> {
+        let mut family = vec![root];
+        let mut next = 0;
+        while let Some(&member) = family.get(next) {
+            let children =
+                self.0.iter().filter(|(pid, parent)| **parent == member && **pid != root);
+            family.extend(children.map(|(pid, _)| *pid));
+            next += 1;
+        }
+        family
+    }
+}
+
 /// Every descendant of `root`, with its parent.
 pub(crate) fn descendants(root: i32) -> io::Result<BTreeMap<i32, i32>> {
-    let mut children: BTreeMap<i32, Vec<i32>> = BTreeMap::new();
-    // A process that has ended since the directory was read is not an error.
-    for stat in all_processes().map_err(io::Error::other)?.flat_map(|process| process?.stat()) {
-        children.entry(stat.ppid).or_default().push(stat.pid);
-    }
-    let mut found = BTreeMap::new();
-    let mut frontier = vec![root];
-    while let Some(parent) = frontier.pop() {
-        for &child in children.get(&parent).into_iter().flatten() {
-            if found.insert(child, parent).is_none() {
-                frontier.push(child);
-            }
-        }
-    }
-    Ok(found)
+    let tree = Tree::read()?;
+    Ok(tree.family(root).into_iter().skip(1).map(|pid| (pid, tree.0[&pid])).collect())
 }
 
 /// The state of every thread of a process; empty if it is gone.

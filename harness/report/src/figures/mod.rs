@@ -5,7 +5,7 @@
 //!                                                 ├─> asked     changes of leader, operations at old leaders
 //!                                                 ├─> phases    quiet, under a fault, recovering
 //!                                                 └─> rows      percentiles and availability
-//!                                   Measurement ──> limits, interval_log, and every renderer
+//!                                   Measurement ──> costs, limits, interval_log, and every renderer
 //! ```
 //!
 //! Invariants:
@@ -20,6 +20,7 @@
 
 mod asked;
 mod client_load;
+pub(crate) mod costs;
 mod due;
 mod gaps;
 pub(crate) mod interval_log;
@@ -45,6 +46,8 @@ use serde::{Deserialize, Serialize};
 use workloads::history::Event;
 
 pub use self::asked::{Asked, Sent};
+#[doc(hidden)]
+pub use self::costs::{Cost, Period};
 pub use self::due::{DueOperation, Outcome};
 #[doc(hidden)]
 pub use self::level::Shortfall;
@@ -117,6 +120,12 @@ pub struct Measurement<'a> {
     pub(crate) load: LoadRecord,
     /// The share of their time for which usual answers keep the clients busy.
     client_load: f64,
+    /// The time at the start whose operations are left out.
+    #[doc(hidden)]
+    pub warm_up: u64,
+    served: costs::Served,
+    /// What the nodes used; empty for an external cluster, and for a run of an earlier release.
+    pub(crate) samples: Vec<resources::Sample>,
 }
 
 /// The recorded data from which figures are made.
@@ -144,7 +153,12 @@ impl<'a> Measurement<'a> {
     /// Measures the run that was read from `folder`.
     pub fn of_run(folder: &Path, run: &'a RecordedRun) -> Measurement<'a> {
         let RecordedRun { info, facts, events, faults, .. } = run;
-        Measurement::new(Recording { run: info, facts, events, faults }, LoadRecord::read(folder))
+        Measurement::in_folder(folder, Recording { run: info, facts, events, faults })
+    }
+
+    pub(crate) fn in_folder(folder: &Path, recording: Recording<'a>) -> Measurement<'a> {
+        let samples = crate::recorded_run::lines(&folder.join(resources::FILE)).unwrap_or_default();
+        Measurement { samples, ..Measurement::new(recording, LoadRecord::read(folder)) }
     }
 
     /// `load` is none for a run that did not record its load.
@@ -164,6 +178,12 @@ impl<'a> Measurement<'a> {
         let faults = outages::of_faults(recording, &load, &operations);
         let write_outage = outages::of_run(&load, &operations);
         let asked = Asked::new(operations.iter().chain(&left_out), &faults, &recording.facts.roles);
+        let served = costs::Served::new(operations.iter().chain(&left_out));
+        let warm_up = recording.run.options["warm_up"]
+            .as_str()
+            .and_then(|it| humantime::parse_duration(it).ok());
+        let warm_up = warm_up.map_or(0, |time| time.as_nanos() as u64);
+        operations.retain(|operation| operation.due >= warm_up);
         // The operations of a recovery crowd around its end, so they would distort every share.
         operations.retain(|operation| load.added.binary_search(&operation.due).is_err());
         let situations = phases::assign(&mut operations, &faults, recording.faults, &load);
@@ -180,8 +200,17 @@ impl<'a> Measurement<'a> {
             notes: Vec::new(),
         };
         let client_load = client_load::assess(&mut operations, &situations, &load);
-        let mut measurement =
-            Measurement { figures, operations, situations, recording, load, client_load };
+        let mut measurement = Measurement {
+            figures,
+            operations,
+            situations,
+            recording,
+            load,
+            client_load,
+            warm_up,
+            served,
+            samples: Vec::new(),
+        };
         let left_out = left_out.iter().map(|operation| operation.count).sum();
         measurement.figures.notes = notes::notes(&measurement, left_out, dropped_sometime);
         measurement

@@ -29,6 +29,12 @@ pub(super) fn notes(
 ) -> Vec<String> {
     let load = &measurement.load;
     let mut notes = Vec::new();
+    if measurement.warm_up > 0 {
+        notes.push(format!(
+            "the figures leave out a warm-up of {}",
+            words::duration(measurement.warm_up)
+        ));
+    }
     if left_out > 0 {
         notes.push(format!(
             "the harness could not keep up: it was stalled for {} in all, as on a busy machine, so \

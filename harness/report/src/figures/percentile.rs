@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::words;
 
+const MILLION: u64 = 1_000_000;
+
 /// The latency at a percentile. `NotServed` is greater than every time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(from = "Stored", into = "Stored")]
@@ -57,35 +59,44 @@ impl fmt::Display for Latency {
     }
 }
 
-/// A percentile that runs report.
+/// A percentile of latencies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Percentile {
-    per_mille: u64,
-    name: &'static str,
-    samples_min: u64,
+    per_million: u64,
 }
 
 impl Percentile {
     /// The median.
-    pub const P50: Percentile = Percentile { per_mille: 500, name: "p50", samples_min: 10 };
+    pub const P50: Percentile = Percentile { per_million: 500_000 };
     /// Nine of ten operations are at most this slow.
-    pub const P90: Percentile = Percentile { per_mille: 900, name: "p90", samples_min: 10 };
+    pub const P90: Percentile = Percentile { per_million: 900_000 };
     /// 99 of 100 operations are at most this slow.
-    pub const P99: Percentile = Percentile { per_mille: 990, name: "p99", samples_min: 100 };
-    pub(crate) const P99_9: Percentile =
-        Percentile { per_mille: 999, name: "p99.9", samples_min: 1_000 };
-    pub(crate) const MAX: Percentile = Percentile { per_mille: 1_000, name: "max", samples_min: 1 };
-    /// All percentiles, in ascending order.
+    pub const P99: Percentile = Percentile { per_million: 990_000 };
+    pub(crate) const P99_9: Percentile = Percentile { per_million: 999_000 };
+    pub(crate) const MAX: Percentile = Percentile { per_million: 1_000_000 };
+    /// The percentiles that runs report, in ascending order.
     pub const ALL: [Percentile; 5] = [Self::P50, Self::P90, Self::P99, Self::P99_9, Self::MAX];
 
     /// The least number of operations from which this percentile is given.
     pub(crate) fn samples_min(self) -> u64 {
-        self.samples_min
+        match MILLION - self.per_million {
+            0 => 1,
+            beyond => MILLION.div_ceil(beyond).max(10),
+        }
+    }
+
+    /// Parses `max`, or a name such as `p95` or `p99.99`.
+    pub(crate) fn named(name: &str) -> Option<Percentile> {
+        let percent: f64 =
+            if name == "max" { 100.0 } else { name.strip_prefix('p')?.parse().ok()? };
+        let per_million = (percent * 1e4).round() as u64;
+        (1..=MILLION).contains(&per_million).then_some(Percentile { per_million })
     }
 
     /// Its rank among so many operations, from 1. None if they are too few.
     pub fn rank(self, count: u64) -> Option<u64> {
-        (count >= self.samples_min).then(|| count.saturating_mul(self.per_mille).div_ceil(1_000))
+        (count >= self.samples_min())
+            .then(|| count.saturating_mul(self.per_million).div_ceil(MILLION))
     }
 
     /// Its value among `due` operations, of which those with the ascending latencies `served` were
@@ -98,7 +109,10 @@ impl Percentile {
 
 impl fmt::Display for Percentile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name)
+        match self.per_million {
+            MILLION => f.write_str("max"),
+            share => write!(f, "p{}", share as f64 / 1e4),
+        }
     }
 }
 

@@ -8,6 +8,7 @@
 //!  ├─ cause                                  the code and the diagrams of a trace
 //!  ├─ faults, disks                          failover, recovery, episodes; lost bytes
 //!  ├─ service ── distribution                latency, availability and errors
+//!  ├─ costs                                  what the nodes used
 //!  ├─ checks, facts                          verdicts; options and files
 //!  ├─ logs ── roles                          what the nodes reported
 //!  ├─ commands                               the output of test commands
@@ -27,6 +28,7 @@ mod cause;
 mod check_page;
 mod checks;
 mod commands;
+mod costs;
 mod counterexample;
 mod disks;
 mod distribution;

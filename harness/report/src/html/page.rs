@@ -61,6 +61,7 @@ pub(crate) fn render_with(
         part("faults", "Faults", faults::section(input, figures)),
         part("disks", "Power losses", disks::section(input)),
         part("latency", "Latency and availability", service::latency(input, measurement)),
+        part("costs", "Costs", super::costs::section(input, measurement)),
         part("errors", "Errors", service::errors(figures)),
         part("episodes", "Episodes", faults::episodes(measurement)),
         part("checks", "Checks", checks::section(results)),

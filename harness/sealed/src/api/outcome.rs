@@ -27,6 +27,10 @@ pub struct Outcome {
     /// [`Setup::reports_spins`](crate::Setup::reports_spins) is set. The status is then 137.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spin: Option<Spin>,
+    /// What the nodes used since [`Request::Begin`](crate::requests::Request::Begin).
+    #[doc(hidden)]
+    #[serde(default)]
+    pub resources: Vec<resources::Sample>,
 }
 
 /// A node that computed without end. The first program never counts as one, and neither does a node

@@ -185,6 +185,7 @@ impl World {
             }
             (WRITE | WRITE_VECTORED, _) => {
                 self.note_modified(id, descriptor)?;
+                self.count_write(id, &transfer);
                 self.perform_write(id, &open, &transfer)
             }
             (SYNC | SYNC_DATA, _) if buffer | length | offset == 0 && flags == 0 => {

@@ -12,6 +12,7 @@ use super::syncs::Syncing;
 use super::{answer, refuse};
 use crate::disks::{OpenFile, SyncTarget};
 use crate::ptrace::tracee::Tracee;
+use crate::tracer::files::Opened;
 use crate::tracer::tables::Id;
 use crate::tracer::world::{Action, Trouble, World};
 
@@ -115,6 +116,7 @@ fn waiting_bytes(pipe: &OwnedFd) -> u64 {
 impl World {
     /// write(2) and its relatives.
     pub(super) fn write_to_file(&mut self, id: Id, number: i64) -> Result<Option<Action>, Trouble> {
+        self.count_write_call(id, number)?;
         let is_special = self.file_calls.flags_in_use & (O_DSYNC | O_DIRECT) != 0;
         if self.disks.is_empty() && !is_special && number != SYS_pwritev2 {
             return Ok(None);
@@ -131,6 +133,23 @@ impl World {
             (written, None) => answer(written).map(Some),
             (written, Some(syncing)) => self.wait_for_sync(id, syncing, written).map(Some),
         }
+    }
+
+    fn count_write_call(&mut self, id: Id, number: i64) -> Result<(), Trouble> {
+        let (tracee, arguments) = self.call_of(id)?;
+        let opened = self.describe(id, arguments[0] as i32)?.map(|known| known.opened);
+        if matches!(opened, Some(Opened::File(file)) if !self.observing.is_log(self.node_of(id), file))
+            && let Ok(write) = Transfer::of_call(tracee, number, arguments)
+        {
+            self.count_write(id, &write);
+        }
+        Ok(())
+    }
+
+    /// The stubs count the writes that need no stop.
+    pub(super) fn count_write(&mut self, id: Id, write: &Transfer) {
+        let node = self.node_of(id);
+        self.meters.of(node).written += write.length();
     }
 
     fn is_mapped(&mut self, open: &OpenFile) -> bool {

@@ -70,6 +70,7 @@ impl World {
         let fault = self.observe_sync(id, open)?;
         // A triggered fault may have killed the caller.
         self.caller(id)?;
+        self.meters.of(caller).syncs += 1;
         let node = target.as_ref().map_or(caller, |(node, _)| *node);
         let (now, usual) = (self.clock.now, self.schedule.sync_time(node));
         let Some((_, targets)) = target else {

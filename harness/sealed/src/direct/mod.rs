@@ -87,6 +87,8 @@ pub(crate) struct Shared {
     must_wait: u64,
     /// The descriptor of the file that was written, or the greatest number.
     written: u64,
+    /// The bytes that were written to it.
+    bytes: u64,
     allowed: [u8; DESCRIPTORS],
     /// The address of each thread that waits at a futex of the process, in the order of waking.
     waiters: [u64; WAITERS],
@@ -115,6 +117,7 @@ std::arch::global_asm!(
     writes = const bits(&WRITES),
     stream = const Allowed::Stream as u8,
     written = const clock::SHARED + offset_of!(Shared, written),
+    bytes = const clock::SHARED + offset_of!(Shared, bytes),
     file = const Allowed::File as u8,
     fcntl = const libc::SYS_fcntl,
     get_fd = const libc::F_GETFD,
@@ -250,6 +253,7 @@ impl World {
         shared.polls_left = budget.free_polls.into();
         shared.must_wait = 0;
         shared.written = u64::MAX;
+        shared.bytes = 0;
         shared.allowed = *process.direct.allowed;
         let mut places = shared.waiters.iter_mut();
         let addresses = self.threads.at_own_futexes(id).map(|(address, _)| address);
@@ -275,11 +279,13 @@ impl World {
                 self.threads.set_state(id, State::Ready(Next::Answer(0)));
             }
         }
-        let Shared { calls_left, polls_left, must_wait, written, .. } = *shared;
+        let Shared { calls_left, polls_left, must_wait, written, bytes, .. } = *shared;
         if let Some(thread) = self.threads.get_mut(&thread) {
             thread.must_wait = must_wait == 1;
         }
         if written != u64::MAX {
+            self.meters.of(node).written += bytes;
+
             // A process that has ended meanwhile has no descriptors.
             let _ = self.note_modified(thread, written);
         }

@@ -45,10 +45,20 @@ breakwater_sealed_stub:
     cmp byte ptr [rcx + rdi + {allowed}], {file}
     jne 2f
     cmp [rcx + {written}], rdi
-    je 9f
+    je 17f
     cmp qword ptr [rcx + {written}], -1
     jne 2f
     mov [rcx + {written}], rdi
+17: dec qword ptr [rcx + {left}]
+    add qword ptr [rcx], {cost}
+    bts rdi, {mark}
+    syscall
+    mov edi, edi
+    test rax, rax
+    js 5f
+    movabs rcx, {page}
+    add [rcx + {bytes}], rax
+    jmp 5f
 9:  dec qword ptr [rcx + {left}]
     add qword ptr [rcx], {cost}
     # The kernel ignores the upper half of a descriptor, and the seccomp filter looks for it.

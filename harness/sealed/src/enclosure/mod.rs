@@ -170,8 +170,9 @@ impl Enclosure {
         self.host_devices.contains(&device)
     }
 
-    /// Lets the crate `disk` find the descriptors of this process, which is not in the new /proc.
-    pub(crate) fn find_own_descriptors(&self) -> Result<(), WorldError> {
+    /// Makes the machine's /proc the working directory, so that other crates find this process and the
+    /// traced processes.
+    pub(crate) fn enter_own_proc(&self) -> Result<(), WorldError> {
         let entered = nix::unistd::fchdir(&self.proc).map_err(io::Error::from);
         entered.map_err(|source| WorldError::Enclosure { what: "enter the old /proc", source })?;
         disk::find_descriptors_in(Path::new("self/fd"));

@@ -59,6 +59,8 @@ pub(crate) struct Links {
     shaped: BTreeMap<u32, Shaped>,
     pub(crate) counters: Counters,
     pub(crate) packets: PacketCounters,
+    /// The messages of each node, and their bytes.
+    pub(crate) sent: BTreeMap<u16, resources::Io>,
 }
 
 impl Links {
@@ -72,6 +74,7 @@ impl Links {
             shaped: BTreeMap::new(),
             counters: Counters::default(),
             packets: PacketCounters::default(),
+            sent: BTreeMap::new(),
         }
     }
 
@@ -118,6 +121,14 @@ impl Links {
         };
         let jitter = self.random.random_range(0..=2 * conditions.jitter);
         (usual + conditions.delay + jitter).saturating_sub(conditions.jitter)
+    }
+
+    fn count_message(&mut self, (from, to): Link, size: usize) {
+        if from != to && size > 0 {
+            let counts = self.sent.entry(from).or_default();
+            counts.messages += 1;
+            counts.sent += size as u64;
+        }
     }
 
     fn happens(&mut self, probability: f64) -> bool {
@@ -169,6 +180,7 @@ impl Links {
     /// The time at which a segment that is sent now arrives, with its repetitions. None if the link
     /// answers it with resets.
     pub(super) fn segment(&mut self, now: u64, link: Link, size: usize) -> Option<u64> {
+        self.count_message(link, size);
         let resets = self.shaped.get(&link_key(link)).map_or(0.0, |shaped| shaped.faults.resets);
         if !self.cuts.contains(&link) && self.happens(resets) {
             self.counters.shaped += 1;
@@ -190,6 +202,7 @@ impl Links {
 
     /// The times at which a datagram that is sent now arrives.
     pub(super) fn datagram(&mut self, now: u64, link: Link, size: usize) -> Vec<u64> {
+        self.count_message(link, size);
         if !self.carries(link, now) {
             return Vec::new();
         }

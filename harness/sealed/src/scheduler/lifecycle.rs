@@ -188,6 +188,7 @@ impl World {
 
     /// Kills all processes of a node at once.
     pub(crate) fn kill_node(&mut self, node: u16) -> Result<(), WorldError> {
+        self.read_cpu_time(node);
         while let Some(id) =
             self.processes.iter().find(|(_, process)| process.node == node).map(|(id, _)| *id)
         {

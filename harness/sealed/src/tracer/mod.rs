@@ -5,6 +5,7 @@
 
 pub(crate) mod files;
 mod log_pipe;
+mod meters;
 mod nodes;
 pub(crate) mod relay;
 pub(crate) mod run;

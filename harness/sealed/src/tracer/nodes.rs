@@ -96,6 +96,7 @@ impl World {
                 json(serde_json::to_value(self.state(node)))
             }
             Order::Terminate(node) => {
+                self.read_cpu_time(node);
                 self.triggered_faults.down.remove(&node);
                 let own = self.processes.iter().filter(|(_, process)| process.node == node);
                 for process in own.map(|(id, _)| *id).collect::<Vec<Id>>() {
@@ -154,6 +155,7 @@ impl World {
                 serde_json::to_value(self.state(node))
             }
             Request::Stop { node, signal } => {
+                self.read_cpu_time(node);
                 self.triggered_faults.down.remove(&node);
                 if let Some(main) = self.nodes.get(&node).and_then(|node| node.main) {
                     self.send_signal(main, signal);

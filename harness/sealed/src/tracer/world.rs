@@ -17,6 +17,7 @@ use std::time::Duration;
 use nix::poll::PollFlags;
 use nix::sys::stat::{Mode, umask};
 
+use super::meters::Meters;
 use crate::FixedPlaces;
 use crate::api::fixed_places::is_of_project;
 use crate::api::places;
@@ -116,6 +117,7 @@ pub(crate) struct World {
     pub(crate) awaited: Option<Crashed>,
     pub(crate) triggered_faults: TriggeredFaults,
     pub(crate) observing: Observing,
+    pub(crate) meters: Meters,
     pub(crate) breakpoints: Breakpoints,
     pub(crate) halting: Option<Halting>,
     pub(crate) schedule: Schedule,
@@ -172,9 +174,7 @@ impl World {
         let what = "show the project and the harness at their fixed paths";
         enclosure::project::show(&fixed)
             .map_err(|source| WorldError::Enclosure { what, source })?;
-        if options.has_disks {
-            enclosure.find_own_descriptors()?;
-        }
+        enclosure.enter_own_proc()?;
         let network = Network::new(random(options.seed, "network"), capture);
         let relay = Relay::new(options.shows_output, &options.folder);
         let program = Program {
@@ -195,6 +195,7 @@ impl World {
             triggered_faults: TriggeredFaults::new(&setup.strikes, setup.holds_strikes)
                 .among(&setup.groups),
             observing: Observing::new(setup.observe.clone()),
+            meters: Meters::default(),
             breakpoints: Breakpoints::default(),
             halting: setup.halt.clone().map(Halting::new),
             time_shares: setup.reports_spins.then(|| TimeShares::new(real_time())),
@@ -250,6 +251,7 @@ impl World {
             read_only: read_only.collect(),
             observed,
             spin,
+            resources: std::mem::take(&mut self.meters.samples),
         })
     }
 
@@ -294,6 +296,7 @@ impl World {
             }
             self.halt_if_due()?;
             self.catch_up()?;
+            self.sample_if_due();
             if let Some(Node { main: None, status: Some(status), .. }) = self.nodes.get(&0) {
                 return Ok(*status);
             }
@@ -419,6 +422,7 @@ impl World {
     pub(crate) fn start_node(&mut self, node: u16, program: &Program) -> Result<(), WorldError> {
         self.clock.create(node).map_err(WorldError::Trace)?;
         self.network.power_on(node);
+        self.meters.of(node).cpu.restart();
         let output = self.open_output(node, program);
         let what = "open the log of a program";
         let output = output.map_err(|source| WorldError::Start { what, source })?;

@@ -294,6 +294,16 @@ impl Cluster {
         self.nodes.iter().map(|&node| (node, process.state(node))).collect()
     }
 
+    /// What the processes of each node use now.
+    pub(in crate::run) fn resources(&self) -> BTreeMap<NodeId, resources::Used> {
+        self.platform.process().resources()
+    }
+
+    /// The data directory of a node, at a path that no fault affects.
+    pub(in crate::run) fn stored_data(&self, node: NodeId) -> PathBuf {
+        self.disks.get(node).map_or_else(|_| self.data(node), |disk| disk.stored_data())
+    }
+
     /// Starts all nodes and waits until every one knows a leader. After a move this wait is
     /// limited, because the run itself then shows whether they serve.
     pub async fn start(&self) -> Result<(), ClusterError> {

@@ -44,6 +44,7 @@ use crate::run::watchers::episode_watch::EpisodeWatch;
 use crate::run::watchers::log_watch::LogWatch;
 use crate::run::watchers::memory_watch::watch_memory;
 use crate::run::watchers::replica_watch::ReplicaWatch;
+use crate::run::watchers::resource_watch::ResourceWatch;
 use crate::run::watchers::role_watch::{RoleWatch, ToldLeaders};
 use crate::run::{ChosenPlatform, RunError};
 
@@ -162,6 +163,9 @@ pub(in crate::run) async fn record(
         spec.role_interval,
     )?;
     let logs = LogWatch::start(cluster.clone(), &run_folder.path(), began, options.first_fault())?;
+    let resources = (!spec.is_sealed())
+        .then(|| ResourceWatch::start(cluster.clone(), &run_folder.path(), began))
+        .transpose()?;
     let compared = spec
         .compare_every
         .map(|pause| ReplicaWatch::start(system.clone(), addresses.clone(), pause, began));
@@ -356,6 +360,11 @@ pub(in crate::run) async fn record(
     }
     facts.end = began.elapsed().as_nanos() as u64;
     facts.node_findings = background.leave().await;
+    if let Some(resources) = resources
+        && let Err(error) = resources.stop().await
+    {
+        facts.harness_failures.push(format!("record resources: {error}"));
+    }
     match roles.stop().await {
         Ok(roles) => facts.roles = roles,
         Err(error) => facts.harness_failures.push(format!("record roles: {error}")),

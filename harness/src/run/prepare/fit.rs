@@ -161,3 +161,13 @@ pub(super) fn check_added_operations(run: &ResolvedRun) -> Result<(), BadUsage> 
         None => Ok(()),
     }
 }
+
+/// A scenario may be shorter than its warm-up, because `shrink` cuts runs.
+pub(super) fn check_warm_up(ResolvedRun { spec, .. }: &ResolvedRun) -> Result<(), BadUsage> {
+    if spec.scenario.is_none() && spec.warm_up.is_some_and(|time| time >= spec.time_limit) {
+        return Err(BadUsage(
+            "--warm-up leaves nothing to measure\nhint: it is a part of --time-limit".to_owned(),
+        ));
+    }
+    Ok(())
+}

@@ -83,6 +83,7 @@ impl ResolvedRun {
             run.add_steps(steps)?;
         }
         super::fit::check_faults(&run)?;
+        super::fit::check_warm_up(&run)?;
         super::fit::check_added_operations(&run)?;
         super::fit::check_exposures(&run).map_err(BadUsage)?;
         super::fit::check_commands(&run).map_err(BadUsage)?;

@@ -28,6 +28,7 @@ use systems::service::Service;
 use super::platform::NOTES;
 use super::repetition::WorldFile;
 use super::{Observation, near, observation, places, refusals, search_path, summary};
+
 use crate::run::process::command_line;
 
 use super::spin;
@@ -160,6 +161,7 @@ fn trace(
     }
     // Limits are judged outside, so the same run can be held against other limits.
     inside.options.unset(LIMIT);
+    inside.options.unset("warm-up");
     places::move_inside(&places, &mut inside.options);
     inside.write(&folder.join(INSIDE))?;
     if let Some(translation) = options.description().translation() {
@@ -183,6 +185,8 @@ fn trace(
     })?;
     info.host[ABOUT_WORLD] = [&summary::sentences(&outcome), remarks].concat().into();
     files::write_run(&folder, &info)?;
+    let lines = outcome.resources.iter().map(|sample| Ok(serde_json::to_string(sample)? + "\n"));
+    fs::write(folder.join(resources::FILE), lines.collect::<serde_json::Result<String>>()?)?;
     let limits = summary::limits(&outcome);
     let refused = summary::refused_calls(&outcome);
     if let Some(mut observed) = outcome.observed {

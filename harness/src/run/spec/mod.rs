@@ -87,6 +87,9 @@ pub struct RunSpec {
     /// converge
     #[arg(long, value_parser = duration, value_name = "TIME")]
     pub settle: Option<Duration>,
+    /// Leave this time at the start of the load out of latency, availability, throughput and costs
+    #[arg(long, value_parser = duration, value_name = "TIME")]
+    pub(crate) warm_up: Option<Duration>,
     /// What a power loss may do to changes that were not synced: `ext4` (the default) is like ext4
     /// with its default options, `posix` has all that POSIX allows
     #[arg(long, value_name = "MODEL")]

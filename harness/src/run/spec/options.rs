@@ -106,6 +106,7 @@ options! {
     "judge-as" judge_as: pub fn judge_as(ReadMode);
     "recovery-limit" recovery_limit: pub fn recovery_limit(Duration);
     "limit" limits: pub fn limits(Vec<Limit>);
+    "warm-up" warm_up: pub fn warm_up(Duration);
     "settle" settle: pub fn settle(Duration);
     "final-reads" final_reads: pub fn final_reads(FinalReads);
     "compare-every" compare_every: pub fn compare_every(Duration);

@@ -4,4 +4,5 @@ pub(crate) mod episode_watch;
 pub(crate) mod log_watch;
 pub(crate) mod memory_watch;
 pub(crate) mod replica_watch;
+pub(crate) mod resource_watch;
 pub(crate) mod role_watch;

@@ -6,10 +6,11 @@ use record::commands;
 
 use crate::run::records::recorded_variables;
 
-const FILES: [&str; 27] = [
+const FILES: [&str; 29] = [
     "calls.log",
     "clients.log",
     commands::FILE,
+    "costs.json",
     "events.json",
     "facts.json",
     "failures.json",
@@ -23,6 +24,7 @@ const FILES: [&str; 27] = [
     "node-failures.json",
     "output.txt",
     "report.html",
+    resources::FILE,
     "results.json",
     "roles.jsonl",
     "run.json",

@@ -43,11 +43,17 @@ fn quartiles(series: &Series) -> [u64; 2] {
 pub(super) fn trend(figure: &str, kind: Kind, points: &[Point<'_>]) -> Markup {
     let all = || points.iter().filter_map(|point| point.series);
     let values = || all().flat_map(quartiles).chain(all().map(Series::median));
-    let longest = values().filter(|value| *value < NOT_SERVED).max();
+    let highest = values()
+        .filter(|value| *value < NOT_SERVED)
+        .max_by(|a, b| kind.value(*a).total_cmp(&kind.value(*b)));
     let y = |value: u64| match kind {
         Kind::Unserved => TOP + (BOTTOM - TOP) * value.min(MILLION) / MILLION,
         _ if value >= NOT_SERVED => ABOVE,
-        _ => BOTTOM - (BOTTOM - TOP) * value / longest.unwrap_or_default().max(1),
+        _ => {
+            BOTTOM
+                - ((BOTTOM - TOP) as f64 * kind.value(value)
+                    / kind.value(highest.unwrap_or_default().max(1))) as u64
+        }
     };
     let [mut line, mut dots, mut bars, mut crosses] = [const { String::new() }; 4];
     for (position, point) in (0..).zip(points) {
@@ -63,7 +69,7 @@ pub(super) fn trend(figure: &str, kind: Kind, points: &[Point<'_>]) -> Markup {
             dots += &format!("M{x} {median}h0");
         }
     }
-    let top = if kind == Kind::Unserved { Some(0) } else { longest };
+    let top = if kind == Kind::Unserved { Some(0) } else { highest };
     html! {
         svg viewBox=(VIEW_BOX) role="img" aria-label={ "trend of " (figure) } {
             (axis(&top.map(|top| kind.text(top)).unwrap_or_default()))

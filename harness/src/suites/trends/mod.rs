@@ -20,7 +20,7 @@ pub(crate) const FILE: &str = "trends.html";
 /// Most nights in a chart.
 const NIGHTS_MAX: usize = 30;
 /// Most trend charts of a case. A case with all faults has more than a hundred figures.
-const CHARTS_MAX: usize = 14;
+const CHARTS_MAX: usize = 26;
 /// So many cases are unfolded.
 const OPEN_CASES: usize = 3;
 
@@ -94,7 +94,11 @@ impl<'a> Case<'a> {
         let mut shown = Vec::from_iter(&self.figures.series);
         let is_fine = |figure: &str| !self.is_regression(&self.nights[0], figure);
         shown.sort_by_key(|(figure, series)| {
-            (is_fine(figure), !figure.starts_with("quiet"), series.kind)
+            (
+                is_fine(figure),
+                !figure.starts_with("quiet") && !series.kind.is_of_whole_run(),
+                series.kind,
+            )
         });
         let left_out = shown.split_off(CHARTS_MAX.min(shown.len())).len();
         shown.sort_by_key(|(figure, series)| (is_fine(figure), series.kind));

@@ -8,6 +8,7 @@ use std::fmt;
 
 use workloads::checker::{Check, Verdict};
 
+use super::{Cost, Period};
 use super::{DueOperation, FaultFigures, Latency, Measurement, Outage, Outcome};
 use super::{Pacing, Percentile, Phase, Scope};
 use crate::results::{DESCRIPTION, LIMITS, RunInfo};
@@ -31,6 +32,7 @@ enum Rule {
     Failover { kind: Option<String>, under: u64 },
     Recovery { kind: Option<String>, under: u64 },
     WriteOutage { under: u64 },
+    Cost { cost: Cost, period: Period, bound: f64 },
 }
 
 impl fmt::Display for Limit {
@@ -84,7 +86,7 @@ impl Limit {
                 _ => None,
             },
             Rule::Failover { kind, .. } | Rule::Recovery { kind, .. } => kind.as_deref(),
-            Rule::WriteOutage { .. } => None,
+            Rule::WriteOutage { .. } | Rule::Cost { .. } => None,
         }
     }
 
@@ -159,6 +161,7 @@ impl Limit {
                 let outages = self.outages(measurement, |fault| fault.recovery);
                 of_outages(&outages, *under, "no such fault was the last to be healed")
             }
+            Rule::Cost { cost, period, bound } => of_cost(measurement, *cost, *period, *bound),
             Rule::WriteOutage { under } => {
                 let outage = measurement.figures.write_outage.map(|outage| PlacedOutage {
                     outage,
@@ -274,6 +277,31 @@ fn of_operations(
             notes => notes.join("; "),
         });
     Judgement { verdict, summary, reason }
+}
+
+fn of_cost(measurement: &Measurement<'_>, cost: Cost, period: Period, bound: f64) -> Judgement {
+    let value = match measurement.cost(cost, period) {
+        Ok(value) => value,
+        Err(reason) => return Judgement::without_samples(reason),
+    };
+    let summary = format!("{cost}: {}", cost.text(value));
+    let is_met = if cost == Cost::Throughput { value > bound } else { value < bound };
+    let phase = if period == Period::Quiet { Phase::Quiet } else { Phase::All };
+    let row = measurement.figures.row(&Scope { phase, ..Scope::default() });
+    let has_asked_less = cost == Cost::Throughput
+        && !is_met
+        && measurement.load.pacing == Pacing::OpenLoop
+        && row.is_none_or(|row| value * (row.due as f64) < bound * row.served as f64);
+    if has_asked_less {
+        let reason =
+            "fewer operations were due than the limit needs; raise --rate, or use --rate 0";
+        return Judgement { verdict: Verdict::Unknown, summary, reason: Some(reason.to_owned()) };
+    }
+    Judgement {
+        verdict: if is_met { Verdict::Valid } else { Verdict::Invalid },
+        summary,
+        reason: None,
+    }
 }
 
 struct PlacedOutage {

@@ -3,10 +3,12 @@
 use std::str::FromStr;
 
 use super::{Limit, Rule};
+use crate::figures::{Cost, Period};
 use crate::figures::{Operations, Percentile, Phase, Scope};
 
 const EXAMPLES: &str = "write a limit such as 'failover under 2s', 'recovery after kill under 5s', \
-    'write outage under 3s', 'quiet read p99 under 50ms', 'p50 of cas under 9ms' or \
+    'write outage under 3s', 'quiet read p99 under 50ms', 'p95 of cas under 9ms', \
+    'memory under 200MiB', 'CPU per operation under 2ms', 'throughput over 900/s' or \
     'write availability during partition over 90%'";
 
 impl FromStr for Limit {
@@ -27,6 +29,13 @@ fn rule(words: &[&str]) -> Result<Rule, String> {
         ["after", kind] => Ok(Some((*kind).to_owned())),
         _ => Err(format!("expected `after` and a kind of fault, not {:?}", rest.join(" "))),
     };
+    let (period, name) =
+        figure.strip_prefix(&["quiet"]).map_or((Period::Load, figure), |it| (Period::Quiet, it));
+    if let Some(cost) =
+        Cost::ALL.into_iter().find(|it| it.to_string().eq_ignore_ascii_case(&name.join(" ")))
+    {
+        return Ok(Rule::Cost { cost, period, bound: bound_of(cost, bound)? });
+    }
     match figure {
         ["failover", rest @ ..] => Ok(Rule::Failover { kind: kind(rest)?, under: time(bound)? }),
         ["recovery", rest @ ..] => Ok(Rule::Recovery { kind: kind(rest)?, under: time(bound)? }),
@@ -55,9 +64,7 @@ fn of_operations(figure: &[&str], phase: Phase, bound: &[&str]) -> Result<Rule, 
     if *name == "availability" && !is_of_served {
         return availability(scope, bound);
     }
-    let percentile = Percentile::ALL.into_iter().find(|it| it.to_string() == *name);
-    let percentile = percentile
-        .ok_or_else(|| format!("{} (latencies are p50, p90, p99, p99.9 and max)", unknown()))?;
+    let percentile = Percentile::named(name).ok_or_else(unknown)?;
     Ok(Rule::Latency { scope, percentile, is_of_served, under: time(bound)? })
 }
 
@@ -80,4 +87,28 @@ fn time(bound: &[&str]) -> Result<u64, String> {
     let time = humantime::parse_duration(&value).ok().filter(|time| !time.is_zero());
     time.and_then(|time| u64::try_from(time.as_nanos()).ok())
         .ok_or_else(|| format!("{value:?} is not a time above zero with a unit"))
+}
+
+fn bound_of(cost: Cost, bound: &[&str]) -> Result<f64, String> {
+    const SIZES: [(&str, u32); 7] = [
+        ("B", 1),
+        ("KiB", 1 << 10),
+        ("MiB", 1 << 20),
+        ("GiB", 1 << 30),
+        ("kB", 1_000),
+        ("MB", 1_000_000),
+        ("GB", 1_000_000_000),
+    ];
+    let (word, units, example): (&str, &[(&str, u32)], &str) = match cost {
+        Cost::Cpu => return time(bound).map(|time| time as f64),
+        Cost::Throughput => ("over", &[("/s", 1), ("", 1)], "900/s"),
+        Cost::Memory | Cost::Data | Cost::Written | Cost::Sent => ("under", &SIZES, "64MiB"),
+        Cost::Files | Cost::Threads | Cost::Syncs | Cost::Messages => ("under", &[("", 1)], "12"),
+    };
+    let text = bound.strip_prefix(&[word]).unwrap_or_default().join(" ");
+    let in_unit = |&(unit, size): &(&str, u32)| {
+        Some(text.strip_suffix(unit)?.trim().parse::<f64>().ok()? * f64::from(size))
+    };
+    let value = units.iter().find_map(in_unit).filter(|value| value.is_finite() && *value > 0.0);
+    value.ok_or_else(|| format!("{cost} needs a bound such as `{word} {example}`"))
 }

@@ -28,7 +28,10 @@ impl<'a> Measurement<'a> {
         let choices = tried().map(|f| vec![*f]).chain(tried().map(others)).chain([all.clone()]);
         let mut seen = BTreeSet::from([Vec::new()]);
         let measure = |reads: Vec<&'a str>| Alternative {
-            measurement: Measurement::with_reads(self.recording, self.load.clone(), &reads),
+            measurement: Measurement {
+                samples: self.samples.clone(),
+                ..Measurement::with_reads(self.recording, self.load.clone(), &reads)
+            },
             reads,
         };
         choices.filter(|reads| seen.insert(reads.clone())).map(measure).collect()
