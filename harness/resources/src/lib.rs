@@ -36,6 +36,9 @@ pub struct Sample {
 pub struct Used {
     /// Nanoseconds on a core since its first start.
     pub cpu: u64,
+    /// Whether a process ignores SIGCHLD, so that `cpu` may lack its short-lived children.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_lack_children: bool,
     /// Bytes of anonymous, shared and swapped memory.
     pub memory: u64,
     /// Open descriptors.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use nix::libc::SIGCHLD;
 use nix::time::{clock_getcpuclockid, clock_gettime};
 use nix::unistd::Pid;
 use procfs::process::Process;
@@ -85,6 +86,7 @@ pub fn held_by(proc: &Path, pids: &[i32]) -> Used {
         let whole = || sum_of_sizes(&folder.join("status"), ["RssAnon:", "RssShmem:", "VmSwap:"]);
         used.memory += divided.flatten().or_else(whole).unwrap_or(0);
         used.files += *files as u64;
+        used.may_lack_children |= stat.sigignore & (1 << (SIGCHLD - 1)) != 0;
         used.threads += stat.num_threads.unsigned_abs();
     }
     used

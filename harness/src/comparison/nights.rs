@@ -7,7 +7,7 @@ use super::case_figures::CaseFigures;
 use super::difference::{self, Comparison, Difference, Row, RunGroup};
 use super::measure::Unit;
 use super::rule::Conditions;
-use super::series::{SAMPLES_MIN, Series};
+use super::series::{Kind, SAMPLES_MIN, Series};
 use super::turns::Turns;
 
 const METHOD: &str = "Each value is the median of a case's samples: one for each fault, for each \
@@ -81,6 +81,13 @@ pub(super) fn rows_of_case(
             (Some(false), Difference::Worse) => row.difference = Difference::NotSeen,
             (None, Difference::Worse | Difference::Better) => {
                 row.caveat = conditions.other_cause(in_b.kind)
+            }
+            (None, Difference::NotSeen)
+                if matches!(in_b.kind, Kind::Cpu | Kind::Memory)
+                    && in_b.is_worse_than(in_a, Conditions { is_in_turns: true, ..conditions }) =>
+            {
+                row.difference = Difference::Worse;
+                row.caveat = Some("only runs in turns decide a change of this size");
             }
             _ => {}
         }

@@ -9,12 +9,15 @@ use super::case_figures::CaseFigures;
 use super::rule::Conditions;
 use super::series::Series;
 
-/// So many pairs prove a regression if each is beyond the margin.
+/// Fewest pairs that prove a regression, fewest pairs that rule it out, and most pairs of a night.
 pub(crate) const PAIRS_MIN: usize = 5;
-/// So many pairs prove a regression if most are beyond the margin, and all but one are worse.
-pub(crate) const PAIRS_MAX: usize = 10;
-/// The part of the margin from which a pair counts as worse.
-const WORSE: f64 = 0.25;
+const CLEARING_MIN: usize = 3;
+pub(crate) const PAIRS_MAX: usize = 20;
+/// The z-scores that prove a regression and that rule it out: chances of 0.05 % and 2 %.
+const PROVING: f64 = 3.3;
+const CLEARING: f64 = 2.0;
+/// A pair counts as at most so many margins, so that one stall of the machine decides nothing.
+const EXCESS_MAX: f64 = 5.0;
 
 /// By figure.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -25,7 +28,7 @@ pub(crate) struct Turns(pub(crate) BTreeMap<String, Pairs>);
 pub(crate) struct Pairs {
     pub(crate) baseline: Series,
     pub(crate) now: Series,
-    /// How much worse each pair is, in margins.
+    /// How much worse each pair is, in margins; negative if it is better.
     excesses: Vec<f64>,
 }
 
@@ -53,8 +56,10 @@ impl Turns {
             });
             pairs.baseline.samples.push(usual);
             pairs.now.samples.push(series.median());
-            let margin = (conditions.tolerated(kind, usual) - usual).max(1);
-            pairs.excesses.push(series.median().saturating_sub(usual) as f64 / margin as f64);
+            let better = usual.min(series.median());
+            let margin = (conditions.tolerated(kind, better) - better).max(1);
+            let excess = (series.median() as f64 - usual as f64) / margin as f64;
+            pairs.excesses.push(excess.clamp(-EXCESS_MAX, EXCESS_MAX));
         }
     }
 
@@ -74,15 +79,26 @@ impl Turns {
 }
 
 impl Pairs {
-    /// None while it needs more pairs.
+    /// None while it needs more pairs. A decision stays when other figures need further pairs.
     pub(crate) fn is_worse(&self) -> Option<bool> {
         let pairs = self.excesses.len();
-        let planned = pairs.max(PAIRS_MAX);
-        let within = |part: f64| self.excesses.iter().filter(|excess| **excess <= part).count();
-        if within(WORSE) * PAIRS_MAX > planned || within(1.0) * 2 >= planned {
-            return Some(false);
-        }
-        (pairs == planned || pairs >= PAIRS_MIN && within(1.0) == 0).then_some(true)
+        (CLEARING_MIN..=pairs)
+            .find_map(|count| t_test(&self.excesses[..count]))
+            .or((pairs >= PAIRS_MAX).then_some(false))
+    }
+}
+
+/// True if the mean is beyond the margin and surely above zero, and false if it is surely within the margin.
+fn t_test(excesses: &[f64]) -> Option<bool> {
+    let count = excesses.len() as f64;
+    let mean = excesses.iter().sum::<f64>() / count;
+    let squares: f64 = excesses.iter().map(|excess| (excess - mean).powi(2)).sum();
+    // A lower bound of the z-score that has the same chance as Student's t (Wallace 1959).
+    let z = |distance: f64| ((count - 1.5) * (count * distance.powi(2) / squares).ln_1p()).sqrt();
+    if mean > 1.0 {
+        (excesses.len() >= PAIRS_MIN && z(mean) >= PROVING).then_some(true)
+    } else {
+        (z(1.0 - mean) >= CLEARING).then_some(false)
     }
 }
 
@@ -108,8 +124,11 @@ mod tests {
     fn pairs_decide_whatever_the_machine_does() {
         assert_eq!(is_worse(&[130; 4]), None);
         assert_eq!(is_worse(&[130; 5]), Some(true));
-        assert_eq!(is_worse(&[130, 90, 130, 110, 130, 130, 130, 115, 130, 130]), Some(true));
-        assert_eq!(is_worse(&[300, 101, 98]), Some(false));
+        let noisy = [132, 192, 148, 95, 100];
+        assert_eq!(is_worse(&noisy), None);
+        assert_eq!(is_worse(&noisy.repeat(4)), Some(true));
+        assert_eq!(is_worse(&[300, 40, 101, 98].repeat(5)), Some(false));
+        assert_eq!(is_worse(&[103, 101, 98]), Some(false));
         assert_eq!(is_worse(&[115; 5]), Some(false));
     }
 }

@@ -36,6 +36,7 @@ impl Judge {
         // A failure may have kept the checks from running.
         if !has_findings && self.runs > 0 {
             items.extend(self.unproved_checks(is_finished));
+            items.extend(self.limits.gaps(&self.untested));
         }
         let problems = merged.iter().flat_map(|merged| &merged.problems);
         items

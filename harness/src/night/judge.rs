@@ -12,6 +12,7 @@ use super::finding::{Finding, Id, JudgedRun};
 use super::findings::Findings;
 use super::goals::Goals;
 use super::history::History;
+use super::limits::DecidedLimits;
 use super::portable;
 use super::test_commands::TestCommands;
 use super::trial::Trial;
@@ -67,6 +68,8 @@ pub(crate) struct Judge {
     pub(crate) harmless_refusals: BTreeSet<String>,
     #[serde(default)]
     pub(super) goals: Goals,
+    #[serde(default)]
+    pub(super) limits: DecidedLimits,
     #[serde(default)]
     pub(crate) test_commands: TestCommands,
     /// Whether only the checks of the user judge the runs. Searches of earlier releases do not say so.
@@ -172,6 +175,7 @@ impl Judge {
         }
         self.count_checks(&root.join(folder));
         if let Purpose::Drawn(trial, _) = purpose {
+            self.limits.add(&root.join(folder));
             found = found
                 .into_iter()
                 .map(|it| it.with_trial(Trial::clone(trial), &record.command))
@@ -281,6 +285,7 @@ impl Judge {
         self.findings.0.sort_by(|one, other| one.after.total_cmp(&other.after));
         self.findings.mark_suspects(&self.harmless_refusals);
         self.goals.join(other.goals);
+        self.limits.join(other.limits);
         self.test_commands.join(other.test_commands);
         self.has_own_load |= other.has_own_load;
         self.fails_unreached |= other.fails_unreached;

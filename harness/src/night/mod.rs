@@ -23,6 +23,7 @@ mod goals;
 pub(crate) mod history;
 pub(crate) mod item;
 pub(crate) mod judge;
+mod limits;
 pub(crate) mod occurrences;
 pub(crate) mod portable;
 pub(crate) mod test_commands;

@@ -25,11 +25,12 @@ fn waiver(name: &str) -> Result<String, &'static str> {
     let is_known = match name.split_once(':') {
         Some((kind, _)) => ["control", "command"].contains(&kind),
         None => {
-            ["sealed-runs", "real-runs", "sometimes"].contains(&name) || fault_kind(name).is_ok()
+            ["sealed-runs", "real-runs", "sometimes", super::limits::WAIVER].contains(&name)
+                || fault_kind(name).is_ok()
         }
     };
     is_known.then(|| name.to_owned()).ok_or(
-        "expected a fault, sealed-runs, real-runs, sometimes, control:WORKLOAD or command:NAME",
+        "expected a fault, sealed-runs, real-runs, sometimes, limits, control:WORKLOAD or command:NAME",
     )
 }
 

@@ -14,8 +14,9 @@ use crate::campaign::child_runs::ChildRuns;
 use crate::campaign::folder::RUNS;
 use crate::campaign::pool::{ChildRun, Pool, Request};
 use crate::comparison::case_figures::CaseFigures;
+use crate::comparison::series::Kind;
 use crate::comparison::turns::{PAIRS_MAX, Turns};
-use crate::night::item::Item;
+use crate::night::item::{Item, Note};
 use crate::run::RunSpec;
 use crate::usage::BadUsage;
 
@@ -140,4 +141,22 @@ pub(super) fn gaps(record: &Record) -> impl Iterator<Item = Item> {
             ..Item::gap(format!("{case} could not be compared with the last good version"))
         })
     })
+}
+
+/// The main figures of each case, for both versions.
+pub(super) fn note(record: &Record) -> Note {
+    let mut lines = Vec::new();
+    for (case, turns) in &record.turns {
+        for (figure, pairs) in
+            turns.figures.0.iter().filter(|(_, it)| matches!(it.now.kind, Kind::Pace | Kind::Cpu))
+        {
+            lines.push(format!(
+                "{case}: {figure} was {} and is {}, in {} pairs",
+                pairs.baseline.median_text(),
+                pairs.now.median_text(),
+                pairs.now.count()
+            ));
+        }
+    }
+    Note::new("last good", "In turns with the last good version", lines)
 }

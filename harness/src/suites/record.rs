@@ -136,6 +136,7 @@ impl Record {
         conclusion.items.extend(self.changes.items(self).chain(last_good::gaps(self)));
         conclusion.items.sort_by_key(|item| (item.kind == ItemKind::Past, !item.fails()));
         conclusion.notes.extend([
+            last_good::note(self),
             Note::new("failover", "Failover", self.failover_lines()),
             Note::new(
                 "uncertain",

@@ -35,6 +35,10 @@ fn a_sealed_run_counts_exactly() {
     assert!(syncs.is_some_and(|syncs| (syncs - 2.0).abs() < 0.05), "{syncs:?}");
     let used = last_sample(&dir);
     assert!(used.data > 0);
+    assert_eq!(
+        json(&dir.only_run().0.join("costs.json"))["data size"].as_f64(),
+        Some(used.data as f64)
+    );
     assert_eq!(used.io.map(|io| io.written), Some(used.data), "the server only appends");
 }
 

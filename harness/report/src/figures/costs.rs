@@ -163,7 +163,15 @@ impl Measurement<'_> {
             Vec::from_iter(sample.nodes.values().filter_map(|it| cost.reading(it)))
         };
         let before = |time: u64| self.samples.partition_point(|it| it.time < time);
-        let parts = spans.iter().map(|span| &self.samples[before(span.start)..before(span.end)]);
+        // The sample that is due at the end of the load is taken a moment later.
+        let end = |span: &Range<u64>| {
+            if span.end == self.figures.load_end {
+                resources::next_sample(span.end)
+            } else {
+                span.end
+            }
+        };
+        let parts = spans.iter().map(|span| &self.samples[before(span.start)..before(end(span))]);
         if cost.is_peak() {
             return parts
                 .flatten()

@@ -184,6 +184,9 @@ impl World {
         let thread = self.threads.get_mut(&id).ok_or(WorldError::Lost)?;
         thread.begin_call(registers);
         let node = thread.node;
+        if node > 0 && thread.number == libc::SYS_exit_group {
+            self.read_cpu_time(node);
+        }
         if let Some(pause) = self.pause_before_poll(id, turn) {
             self.threads.set_state(id, State::Waiting(Wait::Stall, self.clock.now + pause));
             return Ok(true);

@@ -63,6 +63,9 @@ impl World {
             cpu,
             data,
             io: Some(Io { syncs: meter.syncs, written: meter.written, ..sent }),
+
+            // The tracer sees every exit.
+            may_lack_children: false,
             ..held
         }
     }

@@ -30,7 +30,8 @@ const AT_ONCE: Range<f64> = 0.004..0.02;
 /// The length of a fault during which the other nodes probably elect a leader.
 const AWAY: Range<f64> = 0.8..2.2;
 const EVENTS: [Kind; 4] = [Kind::Message, Kind::Message, Kind::Sync, Kind::Answer];
-const SPLITS: [&str; 3] = ["halves, both", "bridge, both", "leader-minority, both"];
+const BRIDGE: &str = "bridge, both";
+const SPLITS: [&str; 3] = ["halves, both", BRIDGE, "leader-minority, both"];
 const CRASHES: [Effect; 2] = [Effect::Kill, Effect::PowerLoss];
 const OUTAGES: [Effect; 5] =
     [Effect::Cut, Effect::Cut, Effect::Kill, Effect::PowerLoss, Effect::Pause];
@@ -73,7 +74,16 @@ pub(super) fn draw(
     if cluster.shape.nodes > 3 && cluster.has("partition") && rng.random() {
         all = vec![splits(cluster, rng)];
     }
+    let contests = contests(cluster, rng).filter(|_| rng.random_ratio(1, 3));
+    if contests.is_some() {
+        all = Vec::from_iter(
+            restarts(cluster, rng).filter(|_| has(Technique::Restarts) && rng.random()),
+        );
+    }
     let mut episode = Episode { is_storm: true, ..Episode::default() };
+    contests.iter().flatten().for_each(|step| {
+        episode.add(step.clone(), Duration::ZERO);
+    });
     for series in all {
         let mut at = 0.1 + rng.random_range(0.0..series.period.start);
         while at < LENGTH {
@@ -83,7 +93,8 @@ pub(super) fn draw(
             at += rng.random_range(series.period.clone());
         }
     }
-    let latency = *LATENCIES.choose(rng)?;
+    // Slow links give a second candidate time to ask for its votes.
+    let latency = *if contests.is_some() { LATENCIES.last() } else { LATENCIES.choose(rng) }?;
     if latency > 0.0 && has(Technique::Latency) {
         let variant = format!("all, {}ms", time(latency, cluster).as_millis());
         episode.add(step(Duration::ZERO, episode.length, "delay", &variant), Duration::ZERO);
@@ -148,6 +159,29 @@ fn splits(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Series {
         length: length * 0.9..length,
         period: length + 0.02..length + 0.1,
     }
+}
+
+/// All nodes restart in one term, and two sides that cannot see each other ask the same voter. If both
+/// win, they lead for long enough to be seen. The cluster agrees on its term again between two contests.
+fn contests(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Option<Vec<Step>> {
+    const PERIOD: usize = 4;
+    variants("partition", cluster).iter().find(|shape| *shape == BRIDGE)?;
+    let mut trigger = Trigger::after(Kind::Message);
+    trigger.scope = Scope::All;
+    let restart = Series {
+        fault: Repeated::AtEvent(effect(&CRASHES, cluster, rng)?, trigger),
+        length: AT_ONCE,
+        period: 0.0..0.0,
+    };
+    let mut steps = Vec::new();
+    for start in (0..LENGTH as usize).step_by(PERIOD) {
+        let at = time(start as f64 + 0.1, cluster);
+        steps.extend([
+            step(at, time(2.5, cluster), "partition", BRIDGE),
+            restart.step(at, cluster, rng)?,
+        ]);
+    }
+    Some(steps)
 }
 
 /// A larger cluster has more links, and gets more holds.

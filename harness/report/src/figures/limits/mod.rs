@@ -289,19 +289,24 @@ fn of_cost(measurement: &Measurement<'_>, cost: Cost, period: Period, bound: f64
     let phase = if period == Period::Quiet { Phase::Quiet } else { Phase::All };
     let row = measurement.figures.row(&Scope { phase, ..Scope::default() });
     let has_asked_less = cost == Cost::Throughput
-        && !is_met
         && measurement.load.pacing == Pacing::OpenLoop
         && row.is_none_or(|row| value * (row.due as f64) < bound * row.served as f64);
-    if has_asked_less {
-        let reason =
-            "fewer operations were due than the limit needs; raise --rate, or use --rate 0";
-        return Judgement { verdict: Verdict::Unknown, summary, reason: Some(reason.to_owned()) };
-    }
-    Judgement {
-        verdict: if is_met { Verdict::Valid } else { Verdict::Invalid },
-        summary,
-        reason: None,
-    }
+    let mut nodes = measurement.samples.iter().flat_map(|it| it.nodes.values());
+    let (verdict, reason) = match is_met {
+        false if has_asked_less => (
+            Verdict::Unknown,
+            Some("fewer operations were due than the limit needs; raise --rate, or use --rate 0"),
+        ),
+        true if cost == Cost::Cpu && nodes.any(|it| it.may_lack_children) => (
+            Verdict::Unknown,
+            Some(
+                "a node ignores SIGCHLD, so only a sealed run sees the CPU time of all its children",
+            ),
+        ),
+        true => (Verdict::Valid, None),
+        false => (Verdict::Invalid, None),
+    };
+    Judgement { verdict, summary, reason: reason.map(str::to_owned) }
 }
 
 struct PlacedOutage {
