@@ -22,6 +22,8 @@ const SEALED_SYNC: u64 = 2_000_000;
 const SEALED_STALL: u64 = 50_000_000;
 /// The factor by which other work on the machine can raise what a node uses.
 const MACHINE_EFFECT: f64 = 2.0;
+/// The same for the CPU time of a sealed node, much of which is switches to the tracer.
+const TRACED_EFFECT: f64 = 3.0;
 /// Heaps and files grow in steps.
 const GROWTH_STEP: u64 = 4 << 20;
 /// Each spare client takes a connection and perhaps a thread. A seed or a busy machine can add so many.
@@ -105,6 +107,7 @@ impl Conditions {
         let by_seed = |amount: u64| (amount as f64 * seed_weight) as u64;
         let is_noisy = !self.is_in_turns && self.depends_on_machine(kind);
         let factor = match kind {
+            Kind::Cpu if is_noisy && self.is_sealed => TRACED_EFFECT,
             Kind::Cpu | Kind::Memory | Kind::Files | Kind::Threads | Kind::Data if is_noisy => {
                 MACHINE_EFFECT
             }
@@ -236,7 +239,7 @@ mod tests {
             run(1e9 * factor).is_worse_than(&run(1e9), conditions)
         };
         assert!(is_worse(Kind::IoCount, 1.3, SCRIPTED));
-        assert!(!is_worse(Kind::Cpu, 1.3, SCRIPTED) && is_worse(Kind::Cpu, 3.1, SCRIPTED));
+        assert!(!is_worse(Kind::Cpu, 2.2, SCRIPTED) && is_worse(Kind::Cpu, 3.1, SCRIPTED));
         assert!(!is_worse(Kind::Memory, 3.0, Conditions { has_same_plans: false, ..SCRIPTED }));
     }
 

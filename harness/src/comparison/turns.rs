@@ -79,6 +79,20 @@ impl Turns {
 }
 
 impl Pairs {
+    /// The baseline and the new value of the pair with the median change. The medians of the two sides
+    /// may be from times with different loads.
+    pub(crate) fn typical(&self) -> [Series; 2] {
+        let mut order = Vec::from_iter(0..self.excesses.len());
+        order.sort_by(|a, b| self.excesses[*a].total_cmp(&self.excesses[*b]));
+        let middle = order.get(order.len() / 2);
+        [&self.baseline, &self.now].map(|side| {
+            Series::new(
+                side.kind,
+                Vec::from_iter(middle.and_then(|it| side.samples.get(*it).copied())),
+            )
+        })
+    }
+
     /// None while it needs more pairs. A decision stays when other figures need further pairs.
     pub(crate) fn is_worse(&self) -> Option<bool> {
         let pairs = self.excesses.len();

@@ -150,10 +150,9 @@ pub(super) fn note(record: &Record) -> Note {
         for (figure, pairs) in
             turns.figures.0.iter().filter(|(_, it)| matches!(it.now.kind, Kind::Pace | Kind::Cpu))
         {
+            let [was, is] = pairs.typical().map(|it| it.median_text());
             lines.push(format!(
-                "{case}: {figure} was {} and is {}, in {} pairs",
-                pairs.baseline.median_text(),
-                pairs.now.median_text(),
+                "{case}: {figure} was {was} and is {is} in the median of {} pairs",
                 pairs.now.count()
             ));
         }

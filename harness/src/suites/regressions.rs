@@ -101,16 +101,12 @@ impl Change {
     }
 
     pub(super) fn details(&self) -> String {
-        let mut text = format!(
-            "Worse since {}; last good in {}. Medians of {} and {} samples.",
-            self.since,
-            self.last_good,
-            self.baseline.count(),
-            self.now.count()
-        );
-        if self.is_from_turns {
-            text += " They ran in turns; only a night with --last-good or --new-baseline ends this regression.";
-        }
+        let source = match self.is_from_turns {
+true => "The median pair of runs in turns; only a night with --last-good or --new-baseline ends this regression".to_owned(),
+false => format!("Medians of {} and {} samples", self.baseline.count(), self.now.count()),
+};
+        let mut text =
+            format!("Worse since {}; last good in {}. {source}.", self.since, self.last_good);
         if !self.inputs.is_empty() {
             text += &format!(" Also changed: {}.", self.inputs.join("; "));
         }
@@ -195,7 +191,7 @@ impl Changes {
 
     fn add_turns(&mut self, history: &CaseHistory<'_>, figure: &str, pairs: &Pairs) {
         self.compared += 1;
-        let Pairs { baseline, now, .. } = pairs.clone();
+        let [baseline, now] = pairs.typical();
         let open = history.open(figure);
         if pairs.is_worse() == Some(true) {
             let change =

@@ -75,7 +75,7 @@ class Registers:
         elif self.script == "leaks":
             self.kept.append(b"x" * 2**20)
         elif self.script == "burns":
-            sum(range(300_000))
+            sum(range(500_000))
         elif self.script == "forks":
             child = os.fork()
             if child == 0:

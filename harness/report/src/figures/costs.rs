@@ -118,31 +118,35 @@ pub enum Period {
     Quiet,
 }
 
-/// The ascending times at which operations were served, whether other figures count them or not.
-#[derive(Debug, Default)]
-pub(super) struct Served {
-    all: Vec<u64>,
-    writes: Vec<u64>,
+/// The served operations in the order of their ends, whether other figures count them or not.
+#[derive(Debug)]
+pub(super) struct Served(Vec<Answer>);
+
+#[derive(Debug)]
+struct Answer {
+    due: u64,
+    end: u64,
+    is_write: bool,
 }
 
 impl Served {
     pub(super) fn new<'a, 'b: 'a>(
         operations: impl Iterator<Item = &'a DueOperation<'b>>,
     ) -> Served {
-        let mut served = Served::default();
-        for operation in operations.filter(|it| it.outcome.is_served()) {
-            served.all.push(operation.end);
-            served.writes.extend(operation.is_write.then_some(operation.end));
-        }
-        served.all.sort_unstable();
-        served.writes.sort_unstable();
-        served
+        let served = operations.filter(|it| it.outcome.is_served());
+        let mut answers = Vec::from_iter(served.map(|it| Answer {
+            due: it.due,
+            end: it.end,
+            is_write: it.is_write,
+        }));
+        answers.sort_unstable_by_key(|it| it.end);
+        Served(answers)
     }
-}
 
-fn count_within(times: &[u64], span: &Range<u64>) -> usize {
-    times.partition_point(|time| *time < span.end)
-        - times.partition_point(|time| *time < span.start)
+    fn count(&self, span: &Range<u64>, is_wanted: impl Fn(&Answer) -> bool) -> usize {
+        let before = |time: u64| self.0.partition_point(|it| it.end < time);
+        self.0[before(span.start)..before(span.end)].iter().filter(|it| is_wanted(it)).count()
+    }
 }
 
 impl Measurement<'_> {
@@ -152,7 +156,9 @@ impl Measurement<'_> {
         const TOO_SHORT: &str = "the measured time is too short, or served too few such operations";
         let spans = self.spans(period);
         if cost == Cost::Throughput {
-            let served: usize = spans.iter().map(|span| count_within(&self.served.all, span)).sum();
+            // The backlog of a fault is no throughput of the quiet time after it.
+            let served: usize =
+                spans.iter().map(|span| self.served.count(span, |it| it.due >= span.start)).sum();
             let time: u64 = spans.iter().map(|span| span.end - span.start).sum();
             return (time > 0).then(|| served as f64 * 1e9 / time as f64).ok_or(TOO_SHORT);
         }
@@ -180,17 +186,14 @@ impl Measurement<'_> {
                 .map(|peak| peak as f64)
                 .ok_or(TOO_SHORT);
         }
-        let times = if matches!(cost, Cost::Syncs | Cost::Written) {
-            &self.served.writes
-        } else {
-            &self.served.all
-        };
+        let is_per_write = matches!(cost, Cost::Syncs | Cost::Written);
         let total = |sample: &Sample| readings(sample).iter().sum::<u64>();
         let mut used = 0;
         let mut served = 0;
         for (first, last) in parts.filter_map(|part| part.first().zip(part.last())) {
             used += total(last).saturating_sub(total(first));
-            served += count_within(times, &(first.time..last.time));
+            served +=
+                self.served.count(&(first.time..last.time), |it| it.is_write || !is_per_write);
         }
         (served >= OPERATIONS_MIN).then(|| used as f64 / served as f64).ok_or(TOO_SHORT)
     }

@@ -89,7 +89,8 @@ fn chart(
     let place = |row: usize| {
         frame.panel(faults.height() + HEADING + (HEADING + HEIGHT) * row as f64, HEIGHT)
     };
-    let samples = &measurement.samples[..measurement.samples.partition_point(|it| it.time <= end)];
+    let samples = &measurement.samples
+        [..measurement.samples.partition_point(|it| it.time < resources::next_sample(end))];
     let last = place(PANELS.len() - 1);
     let body = html! {
         (faults.draw(&last))
