@@ -14,7 +14,7 @@ RUN --mount=type=cache,target=/src/target \
     cargo build --locked --release --package harness --bin breakwater \
     && cp target/release/breakwater /usr/local/bin/breakwater
 # This one is a program of the workspace, not a system to test.
-RUN cp -rL harness/examples /examples && rm /examples/sample_report.rs
+RUN cp -rL harness/examples /examples
 
 FROM debian:bookworm-slim
 # Python runs the clients of `breakwater init`, and skopeo fetches the images of nodes by their names.

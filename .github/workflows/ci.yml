@@ -29,3 +29,14 @@ jobs:
 
       - name: Run the linters, and the tests of the quick and ci tiers
         run: .ci/run
+
+  dependencies:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+
+      - name: Check advisories, licences and sources with cargo-deny
+        uses: EmbarkStudios/cargo-deny-action@v2

@@ -31,8 +31,8 @@ concurrency:
 env:
   CARGO_TARGET_DIR: ${{ github.workspace }}/target
   HARNESS: ${{ github.workspace }}/program/harness
-  # Readers of the summaries repeat failures in a checkout of their own.
-  BREAKWATER_COMMAND: cargo run --profile checked -p harness --
+  # Only the same build repeats a sealed run exactly, so readers of the summaries use the artifact `program`.
+  BREAKWATER_COMMAND: program/harness
   NEW_BASELINE: ${{ inputs.new-baseline && 'yes' || '' }}
   BUG: ${{ inputs.bug }}
   SMALL: ${{ vars.NIGHTLY_SMALL == 'true' && 'yes' || '' }}
@@ -123,7 +123,7 @@ jobs:
           name: program
           path: program
           overwrite: true
-          retention-days: 3
+          retention-days: ${{ env.SMALL != '' && 3 || 14 }}
 
   shard:
     needs: build

@@ -30,6 +30,6 @@ jobs:
               deploy/package dist "$GITHUB_REF_NAME"'
 
       - name: Publish them
-        run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes dist/*
+        run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file CHANGELOG.md dist/*
         env:
           GH_TOKEN: ${{ github.token }}

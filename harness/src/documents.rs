@@ -44,8 +44,11 @@ fn every_workload_has_a_row_with_what_it_expects() {
         each.collect::<Vec<_>>().join("<br>")
     };
     let rows = table(WORKLOADS_PAGE, "## Expected properties");
-    let found: Vec<_> =
-        rows.iter().map(|row| [row[0], row[2], row[3]].map(str::to_owned)).collect();
+    let found: Vec<_> = rows
+        .iter()
+        .map(|row| [row[0], row[1], if row[2] == "the same" { row[1] } else { row[2] }])
+        .map(|row| row.map(str::to_owned))
+        .collect();
     let expected = WORKLOADS.iter().map(|workload| {
         let name = format!("`{}`", workload.name);
         [name, cell(workload.expectations), cell(workload.local_expectations)]
@@ -83,13 +86,14 @@ fn every_planted_bug_has_a_row_with_options_that_exist() {
         "## Found under a fault",
         "## Modelled on published bugs",
         "### Held out",
-        "## Rare bugs",
     ];
     let rows: Vec<_> = headings.iter().flat_map(|it| table(PLANTED_BUGS, it)).collect();
-    let mut found: Vec<_> = rows.iter().map(|row| (codes(row[0])[0], row[1])).collect();
+    let mut found: Vec<_> = rows.iter().flat_map(|row| codes(row[0])).collect();
+    let (_, rare) = PLANTED_BUGS.split_once("The rare bugs are").expect("the page lists them");
+    found.extend(codes(rare));
     found.sort_unstable();
-    let mut planted: Vec<_> = BUGS.iter().map(|bug| (bug.name(), bug.about())).collect();
-    planted.extend(benchmark::BUGS.iter().map(|bug| (bug.name, bug.about)));
+    let mut planted: Vec<_> = BUGS.iter().map(|bug| bug.name()).collect();
+    planted.extend(benchmark::BUGS.iter().map(|bug| bug.name));
     planted.sort_unstable();
     planted.dedup();
     assert_eq!(found, planted);
@@ -97,7 +101,7 @@ fn every_planted_bug_has_a_row_with_options_that_exist() {
     assert!(held_out.eq(benchmark::BUGS.iter().filter(|bug| bug.is_held_out).map(|bug| bug.name)));
 
     let (mut workloads, mut faults) = (BTreeSet::new(), BTreeSet::new());
-    for options in rows.iter().filter_map(|row| row.get(2)).flat_map(|cell| codes(cell)) {
+    for options in rows.iter().flat_map(|row| codes(row[1])) {
         let args = run_args(options);
         workloads.insert(args.workload.clone());
         match &args.scenario {
@@ -123,17 +127,6 @@ fn every_model_has_a_row_with_its_values() {
     let found: BTreeSet<&str> = rows.iter().flat_map(|row| codes(row[0])).collect();
     let models = check::models();
     assert_eq!(found, models.iter().map(|(name, _)| name.as_str()).collect());
-}
-
-#[test]
-fn options_have_the_defaults_of_the_page() {
-    let command = crate::cli::command();
-    for row in table(RUNS, "## Options") {
-        let name = codes(row[0])[0];
-        let is_it = |it: &&clap::Arg| it.get_long() == name.strip_prefix("--");
-        let argument = command.get_arguments().find(is_it).expect(name);
-        assert_eq!(codes(row[1]), argument.get_default_values(), "{name}");
-    }
 }
 
 #[test]

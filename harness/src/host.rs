@@ -11,14 +11,17 @@ use serde_json::{Value, json};
 /// The git commit of this build, such as `git 1a2b3c4`.
 pub const COMMIT: &str = env!("BREAKWATER_COMMIT");
 
+pub(crate) const VERSION: &str =
+    concat!(env!("CARGO_PKG_VERSION"), " (", env!("BREAKWATER_COMMIT"), ")");
+
 /// Whether this is a build for speed, as that of `--release` is.
 pub(crate) fn is_optimised() -> bool {
     matches!(env!("BREAKWATER_OPT_LEVEL"), "2" | "3")
 }
 
-/// Package version and git commit, such as `0.1.0 (git 1a2b3c4)`.
+/// Package version and git commit, such as `0.2.0 (git 1a2b3c4)`.
 pub fn version() -> String {
-    format!("{} ({})", env!("CARGO_PKG_VERSION"), COMMIT)
+    VERSION.to_owned()
 }
 
 /// Cores, kernel, and the duration of an fsync in the folder of the run.

@@ -191,11 +191,13 @@ fn work_for_parent(registry: Registry, task: &str) -> anyhow::Result<i32> {
         }
         Task::Hunt(spec) => search::hunt(&spec).and_then(|hunted| answer(&hunted, &hunted.tally)),
         Task::Shrink(spec) => {
+            spec.rerun.restore_files(&spec.run).map_err(unreadable_run)?;
             let shrunk =
                 shrink(&ChildRuns::prepare()?, &spec, Progress::Silent).map_err(unreadable_run)?;
             answer(&shrunk, &shrunk.tally)
         }
         Task::Why(spec) => {
+            spec.rerun.restore_files(&spec.run).map_err(unreadable_run)?;
             let explained =
                 why(&ChildRuns::prepare()?, &spec, Progress::Silent).map_err(unreadable_run)?;
             answer(&explained, &explained.tally)

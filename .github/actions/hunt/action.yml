@@ -23,6 +23,9 @@ inputs:
   name:
     description: Tells several searches of one repository apart, in caches and artifacts
     default: hunt
+  keep-files:
+    description: Whether to upload the programs and files that failed runs have read; by default only in a private repository
+    default: ${{ github.event.repository.private }}
   history-branch:
     description: A branch that keeps the records of this search in place of a cache; the job must be allowed to write contents
     default: ""
@@ -82,6 +85,7 @@ runs:
         SETTINGS: ${{ inputs.settings }}
         ACCEPTED: ${{ inputs.accepted }}
         WAIVE: ${{ inputs.waive }}
+        KEEP_FILES: ${{ inputs.keep-files }}
 
     - name: Save the searches in the branch
       if: always() && steps.history.outcome == 'success'
@@ -104,4 +108,13 @@ runs:
       with:
         name: breakwater-${{ inputs.name }}-${{ github.run_attempt }}
         path: breakwater-site
+        retention-days: 14
+
+    - name: Upload the files that these runs have read
+      if: always() && hashFiles('breakwater-files.tar.gz') != ''
+      uses: actions/upload-artifact@v7
+      with:
+        name: breakwater-${{ inputs.name }}-${{ github.run_attempt }}-files
+        path: breakwater-files.tar.gz
+        compression-level: 0
         retention-days: 14

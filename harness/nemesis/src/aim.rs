@@ -189,8 +189,10 @@ impl Aim {
             everyone.into_iter().filter(|node| is_partition && !nodes.contains(node)),
         );
         let shape = ClusterShape { nodes: nodes.len() as u16, keep_quorum: false };
-        let has_variant =
-            || (planned.kind.variants)(shape).iter().any(|other| other.variant() == variant);
+        let has_variant = || {
+            variant.starts_with(crate::spec::FOLLOWER)
+                || (planned.kind.variants)(shape).iter().any(|other| other.variant() == variant)
+        };
         let fits = match reach(planned.kind) {
             _ if nodes.is_empty() => false,
             _ if planned.kind.name == "corrupt-file" && nodes.len() < REPLICAS_MIN => false,

@@ -229,8 +229,9 @@ const CLOCK: [&FaultKind; 2] = [&CLOCK_JUMP, &CLOCK_DRIFT];
 /// order of the table, without repetition.
 pub fn parse_faults(list: &str) -> Result<Vec<&'static FaultKind>, UnknownFault> {
     let mut asked = Vec::new();
-    for name in list.split(',').map(str::trim) {
+    for (name, variant) in split_faults(list) {
         match name {
+            _ if variant.is_some() => asked.push(fault_kind(name)?),
             "none" => {}
             "all" => asked.extend(FAULTS.iter().filter(|kind| !kind.needs_adapter())),
             "clock" => asked.extend(CLOCK),
@@ -238,6 +239,33 @@ pub fn parse_faults(list: &str) -> Result<Vec<&'static FaultKind>, UnknownFault>
         }
     }
     Ok(FAULTS.iter().copied().filter(|kind| asked.contains(kind)).collect())
+}
+
+/// The names in a list of faults, each with its variant: `kill,delay leader, 200ms` has two faults.
+#[doc(hidden)]
+pub fn split_faults(list: &str) -> Vec<(&str, Option<String>)> {
+    let mut faults: Vec<(&str, Option<String>)> = Vec::new();
+    for part in list.split(',').map(str::trim) {
+        let (name, variant) =
+            part.split_once(' ').map_or((part, None), |(name, rest)| (name, Some(rest.trim())));
+        match faults.last_mut() {
+            Some((kind, Some(before)))
+                if parse_faults(name).is_err() || has_parameter(kind, part) =>
+            {
+                *before += &format!(", {part}")
+            }
+            _ => faults.push((name, variant.map(str::to_owned))),
+        }
+    }
+    faults
+}
+
+/// A parameter may have the name of a kind, as in `clock-drift one, slow`.
+fn has_parameter(kind: &str, parameter: &str) -> bool {
+    let cluster = ClusterShape { nodes: 5, keep_quorum: false };
+    let mut variants =
+        fault_kind(kind).into_iter().flat_map(|kind| crate::faults::step_variants(kind, cluster));
+    variants.any(|fault| fault.variant().split(", ").skip(1).any(|own| own == parameter))
 }
 
 fn fault_names() -> String {
@@ -273,5 +301,21 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn a_list_can_name_every_variant() {
+        for kind in FAULTS {
+            for fault in
+                crate::faults::step_variants(kind, ClusterShape { nodes: 5, keep_quorum: false })
+            {
+                let list = format!("kill,{} {}, clock", kind.name, fault.variant());
+                assert_eq!(
+                    split_faults(&list),
+                    [("kill", None), (kind.name, Some(fault.variant())), ("clock", None)]
+                );
+            }
+        }
+        assert!(parse_faults("all leader").is_err());
     }
 }

@@ -16,6 +16,8 @@ use crate::faults::{at_moment, exact, named_command, on_same_node, step_variants
 
 /// The longest delay. The probe of a delay waits for as long.
 const DELAY_MAX: Duration = Duration::from_secs(10);
+/// The role of a random node other than the leader. Every kind that can name a node has it.
+pub(crate) const FOLLOWER: &str = "follower";
 /// The roles that all faults of whole nodes have.
 const NODE_ROLES: [&str; 5] = ["one", "leader", "minority", "majority", "all"];
 
@@ -56,7 +58,7 @@ pub enum Target {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Amount {
     Delay(Duration),
-    LossPercent(u8),
+    LossPercent(f64),
 }
 
 impl FaultSpec {
@@ -176,6 +178,7 @@ impl FaultSpec {
                 FaultSpec::new(kind, Target::Event(trigger))
             }
             Target::Nodes(groups) => FaultSpec::new(kind, Target::Nodes(groups[..1].to_vec())),
+            Target::Role(role) if role == FOLLOWER => FaultSpec::new(kind, self.target.clone()),
             Target::Role(role) if NODE_ROLES.contains(&role.as_str()) => {
                 FaultSpec::on_role(kind, role)
             }
@@ -218,6 +221,9 @@ impl FaultSpec {
             Target::Nodes(groups) => return exact::on_nodes(self, groups, cluster),
             Target::Role(role) => match self.listed(role, cluster) {
                 Some(fault) if self.amount.is_some() => Some(exact::wrap(self, fault)),
+                None if role == FOLLOWER && !kind.needs_adapter() => {
+                    return exact::on_follower(self, cluster);
+                }
                 listed => listed.or_else(|| named_command(kind, role)),
             },
         };
@@ -292,9 +298,9 @@ impl Amount {
             Ok(Some(Amount::Delay(Duration::from_millis(delay.as_millis() as u64))))
         } else if *kind == LOSS {
             let percent = word.strip_suffix('%').and_then(|number| number.parse().ok());
-            let percent = percent.filter(|percent| (1..=100).contains(percent));
+            let percent = percent.filter(|percent| (0.1..=100.0).contains(percent));
             let percent = percent
-                .ok_or_else(|| format!("{word:?} is not a share such as 20%, of 1% to 100%"))?;
+                .ok_or_else(|| format!("{word:?} is not a share such as 20%, of 0.1% to 100%"))?;
             Ok(Some(Amount::LossPercent(percent)))
         } else {
             Ok(None)
@@ -346,6 +352,10 @@ mod tests {
             ("delay 1.5s n2", "n2, 1500ms"),
             ("loss to leader 20%", "to leader, 20%"),
             ("kill n2, in db", "n2, in db"),
+            ("loss 0.5%", "all, 0.5%"),
+            ("pause follower", "follower"),
+            ("partition follower, incoming", "follower, incoming"),
+            ("delay follower 20ms", "follower, 20ms"),
         ] {
             assert_eq!(planned(text, THREE).as_deref(), Ok(stored));
         }
@@ -362,6 +372,7 @@ mod tests {
             ("partition n1 n2 n3", "cuts nothing"),
             ("delay 200", "not a delay"),
             ("loss 120%", "not a share"),
+            ("kill follower, torn", "\"follower, torn\""),
             ("client-pause n1", "cannot name nodes"),
             ("wipe n1 n2", "one node"),
         ] {

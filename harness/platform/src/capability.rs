@@ -24,7 +24,7 @@ use serde::{Deserialize, Serialize};
 use super::PlatformError;
 use super::clock::try_clocks;
 use super::namespaces::enter::{UserNamespace, furnish, unshare_all};
-use super::namespaces::{Route, Socket, VethPair, install_nftables, try_iptables};
+use super::namespaces::{Route, VethPair, install_nftables, try_iptables};
 use super::wait::wait_readable;
 use crate::disk::try_fuse;
 
@@ -168,10 +168,10 @@ fn try_all(sink: &File) {
             // The child is killed once its report has been read, and this process with it.
             let _ = prctl::set_pdeathsig(Signal::SIGKILL);
             report(sink, Capability::Namespaces, Ok(()));
-            report(sink, Capability::Mounts, furnish());
+            report(sink, Capability::Mounts, furnish(&[]));
             report(sink, Capability::Fuse, try_fuse());
             report(sink, Capability::Network, try_network());
-            report(sink, Capability::Nftables, try_nftables());
+            report(sink, Capability::Nftables, install_nftables(&["lo"]).map(drop));
             report(sink, Capability::Iptables, try_iptables());
         }
     }
@@ -205,10 +205,6 @@ fn try_network() -> Result<(), PlatformError> {
     })?;
     nix::sched::setns(here, CloneFlags::CLONE_NEWNET)
         .map_err(|e| PlatformError::os("return to a network namespace", e.into()))
-}
-
-fn try_nftables() -> Result<(), PlatformError> {
-    install_nftables(&mut Socket::open(libc::NETLINK_NETFILTER)?)
 }
 
 fn try_loopback() -> Result<(), PlatformError> {

@@ -62,7 +62,7 @@ pub enum Chosen {
     },
 }
 
-/// Chooses by the detected capabilities. Only `auto` falls back to loopback.
+/// Chooses by the detected capabilities. Only `auto` falls back, to iptables and then to loopback.
 pub fn choose(
     platform: PlatformChoice,
     fabric: FabricChoice,
@@ -79,6 +79,14 @@ pub fn choose(
         (PlatformChoice::Auto | PlatformChoice::Namespaces, None) => {
             let why = format!("platform namespaces with {fabric}: this machine supports it");
             Ok(Chosen::Namespaces { fabric, why })
+        }
+        (PlatformChoice::Auto, Some((Capability::Nftables, reason)))
+            if capabilities.missing(Capability::Iptables).is_none() =>
+        {
+            let why = format!(
+                "platform namespaces with iptables, which has no packet faults: nftables missing ({reason})"
+            );
+            Ok(Chosen::Namespaces { fabric: FabricChoice::Iptables, why })
         }
         (PlatformChoice::Auto, Some((capability, reason))) => {
             let why = format!(
@@ -133,5 +141,12 @@ mod tests {
         let asked = |fabric| choose(PlatformChoice::Namespaces, fabric, &capabilities);
         assert!(asked(FabricChoice::Iptables).is_err());
         assert!(asked(FabricChoice::Nftables).is_ok());
+    }
+
+    #[test]
+    fn auto_keeps_its_namespaces_without_nftables() {
+        let chosen =
+            choose(PlatformChoice::Auto, FabricChoice::Nftables, &without(Capability::Nftables));
+        assert!(matches!(chosen, Ok(Chosen::Namespaces { fabric: FabricChoice::Iptables, .. })));
     }
 }

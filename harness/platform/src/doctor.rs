@@ -58,7 +58,7 @@ fn cost(capability: Capability) -> &'static str {
             bytes instead of dropping packets"
         }
         Capability::Nftables => {
-            "the fabric nftables; --fabric iptables may work, rule by rule instead of atomically"
+            "the packet faults, such as delay; iptables or TCP proxies then make the partitions"
         }
         Capability::Iptables => "only --fabric iptables; the default fabric does not need it",
         Capability::Fuse => "the disk faults: power-loss, disk-full and the like are skipped",

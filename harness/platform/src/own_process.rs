@@ -1,6 +1,9 @@
 //! The process of the harness itself: its binary and its signals.
 
 use std::path::PathBuf;
+use std::sync::OnceLock;
+
+static PINNED: OnceLock<PathBuf> = OnceLock::new();
 
 /// The path of this binary, to execute it again as a node of the store or for further runs. A stale
 /// server binary can therefore never be tested.
@@ -8,10 +11,17 @@ use std::path::PathBuf;
 /// `/proc/self/exe` is resolved once, so that `ps` shows a readable path. If a build has replaced
 /// the file since then, the kernel's link still leads to the running binary.
 pub fn own_binary() -> PathBuf {
-    match std::env::current_exe() {
+    match PINNED.get().cloned().map_or_else(std::env::current_exe, Ok) {
         Ok(path) if path.exists() => path,
         _ => PathBuf::from("/proc/self/exe"),
     }
+}
+
+/// The same, for a process that is going to change its root, after which the kernel may show another path.
+#[doc(hidden)]
+pub fn pin_own_binary() -> PathBuf {
+    let path = own_binary();
+    PINNED.get_or_init(|| path).clone()
 }
 
 /// Whether this process ignores SIGHUP, so that it survives its terminal (`nohup`). A blocked

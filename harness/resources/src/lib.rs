@@ -1,10 +1,13 @@
-//! What the nodes of a run use, measured from outside. The harness takes the samples of a real run, and
+//! The resources that the nodes of a run use, measured from outside. The harness takes the samples of a real run, and
 //! the tracer takes those of a sealed run, where no program notices them.
 //!
 //! The file is stable, but this crate is no part of the stable API.
 
 #[cfg(target_os = "linux")]
 mod data;
+#[cfg(target_os = "linux")]
+#[doc(hidden)]
+pub mod limits;
 #[cfg(target_os = "linux")]
 mod processes;
 

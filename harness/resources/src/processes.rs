@@ -49,7 +49,7 @@ impl CpuMeter {
         self.add(pids.iter().filter_map(read).collect())
     }
 
-    /// Notes that the node starts again, so that nobody reaps its earlier processes any more.
+    /// Notes that the node starts again, after which no process of it can reap its earlier processes.
     pub fn restart(&mut self) {
         *self = CpuMeter { seen: self.total, total: self.total, ..CpuMeter::default() };
     }

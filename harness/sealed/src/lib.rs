@@ -63,9 +63,14 @@ pub use api::places::{CALLS, IMAGES, NODES, OUTPUT, ROOT, RUN, TEMPORARY, addres
 pub use api::{events, functions, halt, orders, requests, triggers};
 #[doc(hidden)]
 pub use compat::{run, run_branch, run_with};
+#[cfg(target_arch = "x86_64")]
+#[doc(hidden)]
+pub use enclosure::restored::restore;
 pub use record::compare::{Difference, compare};
 pub use record::fingerprint::Fingerprint;
 pub use record::host_files::HostFiles;
+#[doc(hidden)]
+pub use record::snapshot::Snapshot;
 #[cfg(target_arch = "x86_64")]
 pub use tracer::run::trace_world;
 
@@ -80,6 +85,18 @@ pub const WALL_START: u64 = 1_767_225_600_000_000_000;
 #[cfg(not(target_arch = "x86_64"))]
 pub fn trace_world(_: WorldOptions, _: Setup) -> Result<(Outcome, NodeData), WorldError> {
     Err(WorldError::Forbidden("sealed worlds need x86-64\nhint: --world real".to_owned()))
+}
+
+/// Changes nothing, because no world can run here.
+#[cfg(not(target_arch = "x86_64"))]
+#[doc(hidden)]
+pub fn restore(
+    _: &Snapshot,
+    _: &std::path::Path,
+    _: &[std::path::PathBuf],
+    _: &[std::path::PathBuf],
+) -> std::io::Result<Option<std::fs::File>> {
+    Ok(None)
 }
 
 /// The same as [`trace_world`], for a caller that decides beforehand whether the data of the nodes is

@@ -13,14 +13,15 @@ use report::files;
 use serde::{Deserialize, Serialize};
 
 use super::file_tree::{create_folder, entries, remove_file, remove_folder};
+use crate::run::records::run_folder::CREATED;
+use crate::run::sealed_world::kept_files;
 use crate::usage::BadUsage;
 
 /// The folder with a folder for each run, in that of a night.
 pub(crate) const RUNS: &str = "runs";
 pub(crate) const INDEX: &str = "index.html";
 pub(crate) const JUNIT: &str = "junit.xml";
-/// The time at which the folder was created.
-const CREATED: &str = "created.json";
+
 /// The files that any night may have.
 const COMMON_FILES: [&str; 6] =
     [CREATED, INDEX, JUNIT, super::job_summary::FILE, super::shards::MERGED, super::shards::SHARD];
@@ -161,6 +162,7 @@ impl Night {
     /// paths below the folder. Returns whether nothing else was there, so that the folder is gone.
     pub(crate) fn remove(&self, is_own: impl Fn(&Path) -> bool) -> anyhow::Result<bool> {
         remove_folder(&self.path.join(RUNS))?;
+        remove_folder(&self.path.join(kept_files::POOL))?;
         let mut folders = entries(&self.path, fs::FileType::is_dir)?;
         folders.push(self.path.clone());
         for folder in folders {

@@ -89,13 +89,23 @@ impl Machine {
             chosen("--platform loopback")
         } else if is_of_packets && spec.fabric == FabricChoice::Iptables {
             chosen("--fabric iptables")
+        } else if is_of_disks {
+            first_missing(
+                &self.capabilities,
+                &[Capability::Namespaces, Capability::Mounts, Capability::Fuse],
+            )
         } else {
             self.without_namespaces(spec)
-                .or_else(|| missing(Capability::Fuse).filter(|_| is_of_disks))
+                .or_else(|| missing(Capability::Nftables).filter(|_| is_of_packets))
         }
     }
 
     fn without_namespaces(&self, spec: &RunSpec) -> Option<Lack> {
+        if let Ok(platform::Chosen::Namespaces { .. }) =
+            platform::choose(spec.platform, spec.fabric, &self.capabilities)
+        {
+            return None;
+        }
         let fabric = match spec.fabric {
             FabricChoice::Nftables => Capability::Nftables,
             FabricChoice::Iptables => Capability::Iptables,
@@ -144,7 +154,10 @@ fn try_sealed_world(out: &Path) -> anyhow::Result<Option<sealed::WorldError>> {
         shows_output: false,
         leaks_clock: false,
     };
-    let ended = sealed::run_world(options, sealed::Setup::default());
+    let mut setup = sealed::Setup::default();
+    setup.fixed_places = Some(crate::run::sealed_world::places::of(None));
+    setup.needed = vec![options.program.clone()];
+    let ended = sealed::run_world(options, setup);
     remove_folder(&folder)?;
     Ok(ended.err())
 }

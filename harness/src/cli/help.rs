@@ -1,6 +1,6 @@
 //! The layout of the help: groups of commands and of options, and examples.
 //!
-//! `-h` has one line for each command, and `--help` has everything.
+//! `-h` has one line for each command that users need, and `--help` has everything.
 
 use std::fmt::Write;
 
@@ -13,6 +13,9 @@ pub(super) struct CommandGroup {
     pub(super) heading: &'static str,
     pub(super) names: &'static [&'static str],
 }
+
+/// The heading of the commands that only `--help` lists.
+const OWN_WORK: &str = "Work on Breakwater itself";
 
 /// All commands, in the order of the help. A build may lack some of them.
 pub(super) const COMMANDS: &[CommandGroup] = &[
@@ -30,18 +33,10 @@ pub(super) const COMMANDS: &[CommandGroup] = &[
         names: &["serve", "compare", "report", "merge", "site", "prune"],
     },
     CommandGroup { heading: "Judge histories", names: &["check", "watch", "convert", "verify"] },
+    CommandGroup { heading: "Other commands", names: &["known-anomalies", "completions"] },
     CommandGroup {
-        heading: "Other commands",
-        names: &[
-            "known-anomalies",
-            "partial",
-            "bench",
-            "simulate",
-            "explore",
-            "model-check",
-            "completions",
-            "man",
-        ],
+        heading: OWN_WORK,
+        names: &["partial", "bench", "simulate", "explore", "model-check", "man"],
     },
 ];
 
@@ -54,7 +49,7 @@ struct Group {
     further: &'static [&'static str],
 }
 
-/// The options of a run by their fields. Options that are not named here join the last group.
+/// The options of a run by their fields. Options that are not named here join the group "Run".
 const RUN_OPTIONS: &[Group] = &[
     Group {
         heading: "System",
@@ -64,12 +59,8 @@ const RUN_OPTIONS: &[Group] = &[
             "search_path",
             "upgrade_to",
             "read_mode",
-            "storage",
             "fsync",
-            "shards",
             "snapshot_entries",
-            "setup",
-            "bug",
         ],
     },
     Group {
@@ -80,10 +71,8 @@ const RUN_OPTIONS: &[Group] = &[
             "concurrency",
             "keys",
             "read_only_nodes",
-            "vary_load",
             "without_operations",
             "with_operations",
-            "bursts",
             "operation_timeout",
         ],
     },
@@ -96,11 +85,7 @@ const RUN_OPTIONS: &[Group] = &[
             "faults_at_once",
             "keep_quorum",
             "disk_model",
-            "first_start",
             "steps",
-            "near",
-            "episodes",
-            "await_recovery",
             "ending",
         ],
     },
@@ -125,6 +110,16 @@ const RUN_OPTIONS: &[Group] = &[
         heading: "Run",
         common: &["time_limit", "world", "seed", "runs", "fail_fast"],
         further: &["platform", "fabric", "hold"],
+    },
+    Group {
+        heading: "Built-in store",
+        common: &[],
+        further: &["storage", "shards", "setup", "bug"],
+    },
+    Group {
+        heading: "Mostly set by `hunt`",
+        common: &[],
+        further: &["near", "bursts", "vary_load", "episodes", "await_recovery", "first_start"],
     },
 ];
 
@@ -173,9 +168,8 @@ pub(crate) fn lay_out_run(run: Command) -> Command {
 }
 
 fn with_grouped_options(command: Command) -> Command {
-    let last = RUN_OPTIONS.last().map(|group| group.heading);
     let mut command = command.mut_args(|option| {
-        if option.is_hide_set() { option } else { option.help_heading(last).hide_short_help(true) }
+        if option.is_hide_set() { option } else { option.help_heading("Run").hide_short_help(true) }
     });
     for group in RUN_OPTIONS {
         for (place, id) in group.common.iter().chain(group.further).enumerate() {
@@ -193,25 +187,26 @@ fn with_grouped_options(command: Command) -> Command {
 /// result is not fit for completions and man pages.
 pub(crate) fn with_grouped_commands(program: Command) -> Command {
     let name = program::name();
-    let commands = command_list(&program);
+    let [short, long] = [false, true].map(|is_long| command_list(&program, is_long));
     program
         .mut_subcommands(|command| if is_grouped(&command) { command.hide(true) } else { command })
         .override_usage(format!("{name} <COMMAND> [OPTIONS]"))
         .help_template(
             "{about-with-newline}\n{usage-heading} {usage}\n\n{before-help}{all-args}{after-help}",
         )
-        .before_help(commands)
+        .before_help(short)
+        .before_long_help(long)
 }
 
 fn is_grouped(command: &Command) -> bool {
     COMMANDS.iter().flat_map(|group| group.names).any(|&name| name == command.get_name())
 }
 
-fn command_list(program: &Command) -> StyledStr {
+fn command_list(program: &Command, is_long: bool) -> StyledStr {
     let header = program.get_styles().get_header();
     let literal = program.get_styles().get_literal();
     let mut groups = Vec::new();
-    for group in COMMANDS {
+    for group in COMMANDS.iter().filter(|group| is_long || group.heading != OWN_WORK) {
         let mut lines = vec![format!("{header}{}:{header:#}", group.heading)];
         for command in group.names.iter().filter_map(|name| program.find_subcommand(name)) {
             let about = command.get_about().map(ToString::to_string).unwrap_or_default();
@@ -260,7 +255,12 @@ mod tests {
             let name = command.get_name();
             assert!(is_grouped(command), "{name} is missing in COMMANDS");
             let line = format!("\n  {name:<15}  {}\n", command.get_about().unwrap());
-            assert!(short.contains(&line) && long.contains(&line), "{name} needs one short line");
+            assert!(long.contains(&line), "{name} needs one short line");
+            assert_eq!(
+                short.contains(&line),
+                !COMMANDS.last().unwrap().names.contains(&name),
+                "{name}"
+            );
         }
         let run_help = help("run --help");
         for option in program.get_arguments().filter(|option| !option.is_hide_set()) {

@@ -9,7 +9,6 @@ use report::numbers::LatencyScope;
 use workloads::checker::Verdict;
 
 use super::case_figures::CaseFigures;
-use super::inputs;
 use crate::run::records::find_runs::find_runs;
 use report::recorded_run::{self, ReadRunError, RecordedRun};
 
@@ -115,7 +114,7 @@ fn sample(folder: &Path, run: &RecordedRun, verdict: Option<Verdict>) -> Sample 
     let recovery = |fault: &FaultFigures| Some((fault.kind.clone(), fault.recovery?.time));
     Sample {
         run: run.info.run.clone(),
-        options: inputs::of_run(&run.info, &inputs::planned_faults(folder).unwrap_or_default()),
+        options: samples.inputs.of_only_run(),
         verdict,
         blocks,
         recoveries: figures.faults.iter().filter_map(recovery).collect(),

@@ -28,7 +28,7 @@ pub(crate) struct Turns(pub(crate) BTreeMap<String, Pairs>);
 pub(crate) struct Pairs {
     pub(crate) baseline: Series,
     pub(crate) now: Series,
-    /// How much worse each pair is, in margins; negative if it is better.
+    /// The loss of each pair, in margins; negative if it is better.
     excesses: Vec<f64>,
 }
 

@@ -15,6 +15,7 @@ use crate::run::RunSpec;
 use crate::run::prepare::moved;
 use crate::run::prepare::subject::Subject;
 use crate::run::records::{recorded_images, recorded_variables};
+use crate::run::sealed_world::kept_files;
 
 /// Cores for each run in the real world, whose result depends on its timing.
 const CORES_OF_A_REAL_RUN: usize = 4;
@@ -30,7 +31,7 @@ pub struct RerunOptions {
     #[arg(long, value_name = "FILE")]
     pub adapter: Option<PathBuf>,
     /// Image of the harness that made a sealed run in a container, instead of the recorded name: an
-    /// archive or another name; `none` uses this machine
+    /// archive or another name; `none` uses only this machine's files, and no kept files either
     #[arg(long, value_name = "IMAGE", conflicts_with = "adapter")]
     harness_image: Option<String>,
 }
@@ -47,15 +48,32 @@ pub(crate) struct Rerun {
 }
 
 impl RerunOptions {
-    /// Replaces this process by the same command in the image of the harness that made the run.
-    /// Returns if the run needs no other image.
-    pub(crate) fn enter_image(&self, run: &Path) -> anyhow::Result<()> {
+    /// Gives this process the programs that made the run: the image of its harness, in which the command starts
+    /// again, or its kept files. Must be called while the process has one thread.
+    pub(crate) fn enter_world(&self, run: &Path) -> anyhow::Result<()> {
         if self.adapter.is_none() {
             let info = recorded_run::info(run)?;
             recorded_images::pin(&info);
             recorded_images::enter_harness(run, &info, self.harness_image.as_deref())?;
         }
-        Ok(())
+        self.restore_files(run)
+    }
+
+    /// The same without an image of the harness.
+    pub(crate) fn restore_files(&self, run: &Path) -> anyhow::Result<()> {
+        if self.adapter.is_some() || self.harness_image.as_deref() == Some("none") {
+            return Ok(());
+        }
+        let info = recorded_run::info(run)?;
+        recorded_images::pin(&info);
+        // The programs that export images need the machine's libraries. The run reports a missing image.
+        let _ = recorded_images::load(&info, |_| true);
+        let description = unchanged(run).ok().and_then(|spec| spec.adapter.clone());
+        kept_files::restore(run, description.as_deref()).map_err(|error| {
+let folder = run.join(kept_files::FOLDER);
+let text = format!("restore {}: {error:#}\nhint: without that folder, the files of this machine are used", folder.display());
+crate::usage::BadUsage(text).into()
+})
     }
 
     pub(crate) fn open(&self, run: &Path) -> anyhow::Result<Rerun> {

@@ -1,5 +1,6 @@
 //! The limits of a description. A run may leave them undecided, but a whole search must not.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -20,10 +21,10 @@ impl DecidedLimits {
     /// Also forgets the limits that the description of this run no longer has.
     pub(super) fn add(&mut self, run: &Path) {
         let Ok(info) = recorded_run::info(run) else { return };
+        let checks =
+            LazyCell::new(|| recorded_run::results(run).map(|it| it.checks).unwrap_or_default());
         let has_check = |limit: &str| {
-            recorded_run::results(run).is_ok_and(|it| {
-                it.checks.iter().any(|check| check.name.strip_prefix("limit ") == Some(limit))
-            })
+            checks.iter().any(|check| check.name.strip_prefix("limit ") == Some(limit))
         };
         let limits = info.options[DESCRIPTION][LIMITS]
             .as_array()

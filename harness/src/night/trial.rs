@@ -38,7 +38,11 @@ impl Trial {
 
     /// Its kinds of fault, without those of its steps.
     pub(crate) fn faults(&self) -> Vec<&str> {
-        self.spec.faults.split(',').filter(|kind| *kind != NO_FAULTS).collect()
+        nemesis::fault::split_faults(&self.spec.faults)
+            .into_iter()
+            .map(|(kind, _)| kind)
+            .filter(|kind| *kind != NO_FAULTS)
+            .collect()
     }
 
     pub(crate) fn set_faults(&mut self, kinds: &[String]) {

@@ -240,8 +240,10 @@ pub(crate) async fn operate(
     };
     process::overtime::end();
     if let Err(error) = started {
+        let files = resources::limits::check_files();
         release(options, &system, &cluster).await;
         cluster.stop();
+        files?;
         failures::write_of_nodes(&run_folder.path(), cluster.start_failure(&error).as_slice())?;
         return Err(error.into());
     }
@@ -273,6 +275,12 @@ pub(crate) async fn operate(
     recorded.facts.harness_failures.extend(system.flush_assertions().err());
     recorded.facts.node_findings.extend(crate::failure::sentences(&crashes));
     recorded.node_failures.extend(crashes);
+    if let Err(error) = resources::limits::check_files() {
+        // The disks of the nodes may have passed that error on.
+        recorded.node_failures.clear();
+        recorded.facts.node_findings.clear();
+        recorded.facts.harness_failures.insert(0, error.to_string());
+    }
     failures::write_of_nodes(&run_folder.path(), &recorded.node_failures)?;
     files::write_json(&run_folder.file("facts.json"), &recorded.facts)?;
     if !recorded.node_checks.is_empty() {

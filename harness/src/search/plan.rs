@@ -38,6 +38,8 @@ pub(crate) enum Technique {
     Latency,
     /// In storms: five nodes
     FiveNodes,
+    /// In storms: two candidates of one term
+    Contests,
 }
 
 /// The options that all runs have. They replace drawn ones.

@@ -394,6 +394,11 @@ fn faults(
     description: &Adapter,
     named: Option<Vec<String>>,
 ) -> Result<Vec<&'static FaultKind>, BadUsage> {
+    if let Some(name) = named.iter().flatten().find(|name| name.trim().contains(' ')) {
+        return Err(BadUsage(format!(
+            "the fault {name:?}: a search chooses the variants itself\nhint: name only the kind, or use a suite"
+        )));
+    }
     let mut kinds = match &named {
         Some(named) => {
             parse_faults(&named.join(",")).map_err(|error| BadUsage(error.to_string()))?

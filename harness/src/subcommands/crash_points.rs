@@ -8,7 +8,7 @@ use crate::run::process::relative_paths;
 
 /// Must be called while the process has one thread.
 pub(crate) fn run(spec: &CrashPointsSpec) -> anyhow::Result<Tally> {
-    spec.rerun.enter_image(&spec.run)?;
+    spec.rerun.enter_world(&spec.run)?;
     let crashed = crash_points(&ChildRuns::prepare()?, spec)?;
     relative_paths::print(&crashed.summary);
     Ok(crashed.tally)

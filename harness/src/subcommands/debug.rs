@@ -21,7 +21,7 @@ use crate::campaign::file_tree::empty_folder;
 use crate::campaign::folder::FolderLock;
 use crate::campaign::pool::{Pool, Request};
 use crate::explain::rerun;
-use crate::run::records::recorded_images;
+use crate::run::sealed_world::kept_files;
 use crate::run::sealed_world::{self, repetition};
 use crate::usage::{self, BadUsage};
 
@@ -78,7 +78,7 @@ pub(crate) fn run(args: &DebugArgs) -> anyhow::Result<Tally> {
     let halt = halt(args, began)?;
     let gdb = find_program("gdb".as_ref())
         .map_err(|_| BadUsage("debug needs gdb\nhint: apt-get install gdb".to_owned()))?;
-    recorded_images::pin(&info);
+    rerun::RerunOptions::default().restore_files(&args.run)?;
     repetition::warn_of_maker(&args.run);
     let again = rerun::unchanged(&args.run)?;
     repetition::warn_of_changes(&args.run, again.adapter.as_deref());
@@ -189,13 +189,14 @@ fn attach(
     };
     let mut root = outside("root")?;
     // Only the world has the project's libraries at the paths by which the process knows them.
-    if places.project.is_some() && root.parent().is_none() {
+    let has_kept_files = kept_files::run_on_machine(&mut command);
+    if (places.project.is_some() || has_kept_files) && root.parent().is_none() {
         root = format!("/proc/{process}/root").into();
     }
     let sysroot = format!("set sysroot {}", root.display());
     command
         .args(["-quiet", "-iex", &sysroot, "-iex", "set print thread-events off"])
-        .arg(outside("exe")?);
+        .arg(if has_kept_files { format!("/proc/{process}/exe").into() } else { outside("exe")? });
     let select = format!(
         "python [each.switch() for each in gdb.selected_inferior().threads() if each.ptid[1] == {thread}]"
     );
@@ -212,7 +213,9 @@ fn attach(
     }
     if let Some(core) = &args.core {
         let written = folder.join("core");
-        let moved = fs::rename(&written, core).or_else(|_| fs::copy(&written, core).map(drop));
+        let target = kept_files::path_on_machine(core);
+        let moved =
+            fs::rename(&written, &target).or_else(|_| fs::copy(&written, &target).map(drop));
         moved.with_context(|| format!("write {}", core.display()))?;
         output::result(&format!("wrote {}\n", core.display()));
     }

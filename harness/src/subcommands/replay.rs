@@ -8,6 +8,6 @@ use crate::explain::replay::{ReplaySpec, replay};
 
 /// Must be called while the process has one thread.
 pub(crate) fn run(spec: &ReplaySpec) -> anyhow::Result<Tally> {
-    spec.rerun.enter_image(&spec.run)?;
+    spec.rerun.enter_world(&spec.run)?;
     replay(&ChildRuns::prepare()?, spec, output::result)
 }

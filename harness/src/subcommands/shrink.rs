@@ -11,7 +11,7 @@ use crate::usage::bad_usage;
 
 /// Must be called while the process has one thread.
 pub(crate) fn run(spec: &ShrinkSpec) -> anyhow::Result<Tally> {
-    spec.rerun.enter_image(&spec.run)?;
+    spec.rerun.enter_world(&spec.run)?;
     // The only file that it writes itself is that of `--output`.
     let of_output =
         |error: anyhow::Error| if error.is::<WriteError>() { bad_usage(error) } else { error };

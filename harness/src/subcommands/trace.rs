@@ -13,7 +13,6 @@ use sealed::events::PACKETS;
 use crate::campaign::child_runs::ChildRuns;
 use crate::explain::rerun;
 use crate::explain::trace::trace;
-use crate::run::records::recorded_images;
 use crate::run::sealed_world::{self, repetition};
 use crate::usage::{BadUsage, moment};
 
@@ -38,7 +37,7 @@ pub(crate) fn run(args: &TraceArgs) -> anyhow::Result<Tally> {
         let end = report::words::moment(run.facts.end);
         bail!(BadUsage(format!("--at {late:?}: the run ends at {end}")));
     }
-    recorded_images::pin(&run.info);
+    rerun::RerunOptions::default().restore_files(&args.run)?;
     repetition::warn_of_maker(&args.run);
     repetition::warn_of_changes(&args.run, rerun::unchanged(&args.run)?.adapter.as_deref());
     let Some(trace) = trace(&ChildRuns::prepare()?, &args.run, &args.at)? else {

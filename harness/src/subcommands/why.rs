@@ -9,7 +9,7 @@ use crate::run::process::relative_paths;
 
 /// Must be called while the process has one thread.
 pub(crate) fn run(spec: &WhySpec) -> anyhow::Result<Tally> {
-    spec.rerun.enter_image(&spec.run)?;
+    spec.rerun.enter_world(&spec.run)?;
     let explained = why(&ChildRuns::prepare()?, spec, Progress::Shown)?;
     relative_paths::print(&explained.summary);
     Ok(explained.tally)

@@ -184,13 +184,16 @@ fn word(kind: EventKind) -> &'static str {
     }
 }
 
-/// The table of a system. Rows with one operation name it in the heading only.
+/// The table of a system. The page states the failures of the connection once, at its top.
 fn table(system: &str, rows: &[Row]) -> String {
     let mut text =
         format!("## {system}\n\n| operation | reply | recorded as | reason |\n|---|---|---|---|\n");
-    for row in rows {
-        let (f, reply, because) = (row.operation.f, &row.reply, row.because);
-        text.push_str(&format!("| `{f}` | {reply} | `{}` | {because} |\n", word(row.recorded)));
+    let answers: Vec<_> = rows.iter().filter(|row| matches!(row.play, Play::Answer(_))).collect();
+    let meaning = |row: &Row| (row.operation.f, row.recorded, row.because);
+    for alike in answers.chunk_by(|a, b| meaning(a) == meaning(b)) {
+        let (f, recorded, because) = meaning(alike[0]);
+        let reply = alike.iter().map(|row| row.reply.as_str()).collect::<Vec<_>>().join("<br>");
+        text.push_str(&format!("| `{f}` | {reply} | `{}` | {because} |\n", word(recorded)));
     }
     text
 }

@@ -17,7 +17,13 @@ pub(crate) fn tests() -> Vec<Test> {
         Test::new("first_steps::your_own_system_works", &[Python], || {
             your_own_system_works(Length::Shortened)
         }),
-        Test::new("first_steps::the_tutorial_works", &[SealedWorld, Python], the_tutorial_works),
+        Test::new("first_steps::the_tutorial_works", &[SealedWorld, Python], || {
+            the_tutorial_works("sealed")
+        }),
+        Test::new("first_steps::the_tutorial_works_without_simulation", &[Python], || {
+            the_tutorial_works("real")
+        })
+        .full_size(),
         Test::new("first_steps::init_overwrites_nothing", &[], init_overwrites_nothing),
         Test::new("first_steps::the_client_in_go_works", &[Python, Go], || the_client_works("go")),
         Test::new("first_steps::the_client_in_rust_works", &[Python], || the_client_works("rust")),
@@ -270,9 +276,25 @@ fn your_own_system_works(length: Length) {
     Installed::new().follow(&readme_steps(Place::EmptyFolder), length)
 }
 
-fn the_tutorial_works() {
+/// The last command of the page is the `hunt` for the real world.
+fn tutorial_steps(world: &str) -> Vec<Step> {
+    let mut steps = steps(TUTORIAL, &["breakwater", "grep", "sed"]);
+    let real = steps.pop().expect("the page has commands");
+    if world == "real" {
+        let hunt = steps
+            .iter()
+            .position(|step| step.command.contains(" hunt "))
+            .expect("the page searches");
+        steps[hunt] = Step { code: 1, ..real };
+        // The shrunk scenario of a real run does not fail every time.
+        steps.retain(|step| !step.command.contains("stale-read.toml"));
+    }
+    steps
+}
+
+fn the_tutorial_works(world: &str) {
     let user = Installed::new();
-    let steps = steps(TUTORIAL, &["breakwater", "grep", "sed"]);
+    let steps = tutorial_steps(world);
     let codes: Vec<i32> = steps.iter().map(|step| step.code).collect();
     assert!(codes.contains(&1) && codes.last() == Some(&0), "{codes:?}");
     user.follow(&steps, Length::Unchanged);

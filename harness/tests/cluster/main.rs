@@ -47,6 +47,7 @@ mod manual;
 mod named_faults;
 mod nights;
 mod one_judge;
+mod other_machines;
 mod own_faults;
 mod program_name;
 mod project;
@@ -123,6 +124,7 @@ fn tests() -> Vec<test_runner::Test> {
         damaged_states::tests(),
         running_damage::tests(),
         sealed_host::tests(),
+        other_machines::tests(),
         sealed_watchers::tests(),
         debugging::tests(),
         episodes::tests(),

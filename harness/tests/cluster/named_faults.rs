@@ -10,6 +10,7 @@ pub(crate) fn tests() -> Vec<Test> {
     vec![
         Test::new("named_faults::act_in_a_sealed_world", &[SealedWorld], || act("sealed")),
         Test::new("named_faults::act_in_the_real_world", &[Namespaces, Fuse], || act("real")),
+        Test::new("named_faults::are_drawn", &[SealedWorld], are_drawn),
     ]
 }
 
@@ -52,4 +53,26 @@ fn act(world: &str) {
     }
     arguments.extend(["--step", "1s for 1s: pause n4"]);
     assert!(folder.expect_run(254, &arguments).stderr.contains("n4"));
+}
+
+fn are_drawn() {
+    let folder = TestFolder::new();
+    let options =
+        "--world=sealed --nodes=3 --rate=20 --time-limit=14s --seed=1 --fault-order=single";
+    let run = |code, faults| {
+        folder.expect_run(code, &Vec::from_iter(options.split(' ').chain(["--faults", faults])))
+    };
+    assert!(run(254, "kill leeder").stderr.contains("--faults kill leeder: kill has no variant"));
+    run(0, "pause follower,loss leader, 0.5%");
+    let run = folder.only_run();
+    let losses = run.installed("loss");
+    assert!(
+        losses.iter().all(|loss| loss["description"].to_string().contains("0.5%")),
+        "{losses:?}"
+    );
+    let pauses = run.installed("pause");
+    assert!(
+        pauses.len() > 1 && pauses.iter().all(|pause| pause["targets"] != losses[0]["targets"]),
+        "{pauses:?}"
+    );
 }

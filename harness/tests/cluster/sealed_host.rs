@@ -83,11 +83,14 @@ fn a_replay_names_what_has_changed() {
 
     fs::write(dir.path().join("own/first.py"), "VERSION = 2\n").expect("the folder is ours");
     let changed = dir.run(&["replay", run.path()]);
-    changed.assert_code(255);
+    changed.assert_code(0);
     assert!(changed.stderr.contains("/own/first.py has changed"), "{}", changed.stderr);
     for part in ["then openat of n1", "/own/first.py has other data"] {
         assert!(changed.stdout.contains(part), "{}", changed.stdout);
     }
+
+    fs::write(dir.path().join("own/first.py"), "import csv\n").expect("the folder is ours");
+    assert!(dir.expect_run(255, &["replay", run.path()]).stdout.contains("history.jsonl  differs"));
 
     // Earlier versions recorded no files but programs.
     let mut world = run.json("world.json");

@@ -85,7 +85,7 @@ impl Connections {
     ) -> Result<Connection, Failure> {
         let authorization = security.token.as_ref().map(bearer).transpose()?;
         let endpoint = endpoint(address, security.tls.as_ref(), timeout)?;
-        let channel = match tokio::time::timeout(timeout, endpoint.connect()).await {
+        let channel = match tokio::time::timeout(timeout, super::connect(&endpoint)).await {
             Ok(Ok(channel)) => channel,
             Ok(Err(error)) => return Err(Failure::unreachable(address, describe(&error))),
             Err(_) => return Err(Failure::unreachable(address, "no connection in time".into())),

@@ -33,6 +33,8 @@ mod types;
 mod unary;
 mod watch;
 
+use tonic::transport::{Channel, Endpoint};
+
 pub use backup::BackupStream;
 pub use cluster_file::{ClusterFile, ClusterFileError};
 pub use connections::was_not_sent;
@@ -53,3 +55,10 @@ pub use crate::kv::{ErrorKind, ReadMode, Relation};
 /// The code of an `async fn` is compiled in each crate that awaits it, at that crate's level of
 /// optimisation. Behind this type it is compiled once, here.
 type BoxFuture<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// [`Endpoint::connect`] for all crates, so that the client side of HTTP/2 is compiled once.
+#[doc(hidden)]
+#[inline(never)]
+pub fn connect(endpoint: &Endpoint) -> BoxFuture<'_, Result<Channel, tonic::transport::Error>> {
+    Box::pin(endpoint.connect())
+}

@@ -338,7 +338,7 @@ impl LinkTask {
 
 /// Connects with the current certificates.
 async fn connect(config: &LinkConfig) -> Result<Channel, tonic::transport::Error> {
-    endpoint(&config.credentials, config.address())?.connect().await
+    proto::client::connect(&endpoint(&config.credentials, config.address())?).await
 }
 
 /// Exchanges handshakes with the peer. On return each side has stored the other's incarnation, if

@@ -136,7 +136,7 @@ impl Shared {
     /// Makes one attempt on one connection, from the handshake to the last answer.
     async fn attempt(&self, transfer: &Transfer, meta: &SnapshotMeta) -> Result<(), TransferError> {
         let endpoint = self.endpoints.endpoint(transfer.to).ok_or(TransferError::NoAddress)?;
-        let connected = self.in_time("connecting", endpoint.connect()).await?;
+        let connected = self.in_time("connecting", proto::client::connect(&endpoint)).await?;
         let channel = connected.map_err(TransferError::Connect)?;
         let (frames, outgoing) = mpsc::channel(FRAMES_MAX);
         let handshake = self.introduction.to(transfer.to);

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use platform::{Link, NodeId};
+use rand::seq::IteratorRandom;
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
@@ -42,17 +43,60 @@ pub(crate) fn on_nodes(
     };
     // A staged variant chooses its nodes itself.
     let listed = spec.listed(role, cluster).filter(|fault| fault.length_min().is_none());
-    Ok(wrap(spec, listed.ok_or_else(|| spec.no_such_variant(cluster))?))
+    let listed = listed.ok_or_else(|| spec.no_such_variant(cluster))?;
+    Ok(Arc::new(Exact { spec: spec.clone(), nodes, listed }))
 }
 
-/// A listed variant that takes its nodes and its amount from `spec`.
+/// The fault on a random node that does not lead when the fault begins.
+pub(crate) fn on_follower(
+    spec: &FaultSpec,
+    cluster: ClusterShape,
+) -> Result<Arc<dyn Fault>, String> {
+    if cluster.nodes < 2 {
+        return Err("a single node has no follower".to_owned());
+    }
+    let on_node = |node| on_nodes(spec, &[vec![NodeId(node)]], cluster);
+    Ok(Arc::new(OnFollower((1..=cluster.nodes).map(on_node).collect::<Result<_, _>>()?)))
+}
+
+/// The fault on each node, from n1.
+#[derive(Debug)]
+struct OnFollower(Vec<Arc<dyn Fault>>);
+
+impl Fault for OnFollower {
+    fn variant(&self) -> String {
+        self.0[0].variant()
+    }
+
+    fn footprint(&self, nodes: usize) -> Footprint {
+        self.0[0].footprint(nodes)
+    }
+
+    fn install(
+        &self,
+        context: &FaultContext<'_>,
+        rng: &mut ChaCha8Rng,
+        record: &mut FaultRecord,
+    ) -> Result<Installed, Skipped> {
+        let (leader, held) = (context.known_leader(), context.held());
+        let free =
+            context.nodes.iter().filter(|node| Some(**node) != leader && !held.contains(node));
+        let fault = free.choose(rng).and_then(|node| self.0.get(usize::from(node.0) - 1));
+        fault
+            .ok_or_else(|| Skipped::new("other faults hold every follower"))?
+            .install(context, rng, record)
+    }
+}
+
+/// A listed variant that takes its amount from `spec`.
 pub(crate) fn wrap(spec: &FaultSpec, listed: Arc<dyn Fault>) -> Arc<dyn Fault> {
-    Arc::new(Exact { spec: spec.clone(), listed })
+    Arc::new(Exact { spec: spec.clone(), nodes: Vec::new(), listed })
 }
 
 #[derive(Debug)]
 struct Exact {
     spec: FaultSpec,
+    nodes: Vec<NodeId>,
     listed: Arc<dyn Fault>,
 }
 
@@ -71,7 +115,7 @@ impl Fault for Exact {
         rng: &mut ChaCha8Rng,
         record: &mut FaultRecord,
     ) -> Result<Installed, Skipped> {
-        let mut named = self.spec.named_nodes();
+        let mut named = self.nodes.clone();
         named.sort_unstable();
         let context = FaultContext { named: &named, amount: self.spec.amount, ..*context };
         self.listed.install(&context, rng, record)

@@ -28,6 +28,9 @@ With --keep-quorum: all variants.",
     variants: |cluster| on_links(Loss, cluster),
 };
 
+/// Probes are sent until the first is lost, or until so many should have been. That misses 1 in 20,000 faults.
+const EXPECTED_LOSSES: f64 = 10.0;
+
 #[derive(Debug, Clone, Copy)]
 struct Loss;
 
@@ -47,10 +50,14 @@ impl LinkFault for Loss {
         conditions: &LinkConditions,
         probes: &mut LinkProbes<'_>,
     ) -> Result<String, String> {
-        let seen = probes.sample(200)?;
-        let lost = seen.sent - seen.arrived;
-        let sentence = format!("{lost} of {} probes lost", seen.sent);
-        let acts = lost > 0 && is_about(lost, seen.sent, conditions.loss);
+        let (mut sent, mut lost) = (0, 0);
+        while lost == 0 && f64::from(sent) * conditions.loss < EXPECTED_LOSSES {
+            let seen = probes.sample(200)?;
+            sent += seen.sent.max(1);
+            lost += seen.sent - seen.arrived;
+        }
+        let sentence = format!("{lost} of {sent} probes lost");
+        let acts = lost > 0 && is_about(lost, sent, conditions.loss);
         if acts { Ok(sentence) } else { Err(sentence) }
     }
 }

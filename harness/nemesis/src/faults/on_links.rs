@@ -89,7 +89,7 @@ impl<F: LinkFault> Fault for OnLinks<F> {
             None => self.fault.draw(rng),
             Some(Amount::Delay(delay)) => LinkConditions { delay, ..LinkConditions::NONE },
             Some(Amount::LossPercent(percent)) => {
-                LinkConditions { loss: f64::from(percent) / 100.0, ..LinkConditions::NONE }
+                LinkConditions { loss: percent / 100.0, ..LinkConditions::NONE }
             }
         };
         let selection = self.selector.select(context, rng);
@@ -355,7 +355,7 @@ pub(super) fn one_of<T: Copy>(values: &[T], rng: &mut ChaCha8Rng) -> T {
 
 /// Formats a probability: `30%`, `2.5%`.
 pub(super) fn percent(chance: f64) -> String {
-    format!("{}%", (chance * 1000.0).round() / 10.0)
+    format!("{}%", (chance * 10_000.0).round() / 100.0)
 }
 
 #[cfg(test)]

@@ -4,8 +4,6 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use nix::sys::resource::{Resource, getrlimit, setrlimit};
-
 use super::node_disk::Disk;
 use super::{DiskModel, NameRule};
 use crate::NodeId;
@@ -85,10 +83,8 @@ impl Disks {
 
 /// Raises the limit of open files, because this process keeps every file open that a node uses.
 fn raise_file_limit() -> Result<(), PlatformError> {
-    let failed =
-        |errno: nix::Error| PlatformError::os("raise the limit of open files", errno.into());
-    let (_, most) = getrlimit(Resource::RLIMIT_NOFILE).map_err(failed)?;
-    setrlimit(Resource::RLIMIT_NOFILE, most, most).map_err(failed)
+    resources::limits::raise(u64::MAX)
+        .map_err(|error| PlatformError::os("raise the limit of open files", error))
 }
 
 /// Makes malloc map large buffers. Every mount has a buffer of 16 MiB on its own thread. After the

@@ -9,9 +9,13 @@
 //! its namespaces because it never executes a new program; every node loses them all because it
 //! does. Programs that refuse to run as root therefore start normally.
 
+use std::collections::BTreeMap;
+use std::fs::File;
 use std::io;
 use std::mem::MaybeUninit;
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
@@ -80,6 +84,12 @@ const PATIENCE_SIGNALS: u32 = 3;
 /// Enters new namespaces, and returns in the inner process only. Must be called while the process
 /// has one thread, before any async runtime or logging thread starts.
 pub fn enter(options: &EnterOptions) -> Result<Entered, EnterError> {
+    enter_keeping(options, &[])
+}
+
+/// The same, and these absolute paths stay reachable even if they are below /run.
+#[doc(hidden)]
+pub fn enter_keeping(options: &EnterOptions, needed: &[PathBuf]) -> Result<Entered, EnterError> {
     let threads = thread_count().map_err(|error| PlatformError::os("count own threads", error))?;
     if threads != 1 {
         return Err(EnterError::Threads(threads));
@@ -103,7 +113,7 @@ pub fn enter(options: &EnterOptions) -> Result<Entered, EnterError> {
             drop(parent);
             become_inner(&alive, &mask)?;
             let outside_pid = outside_pid()?;
-            furnish()?;
+            furnish(needed)?;
             Ok(Entered { user_namespace, outside_pid })
         }
     }
@@ -134,17 +144,37 @@ pub(crate) fn unshare_all(user_namespace: UserNamespace) -> Result<bool, Platfor
 
 /// Sets up private mounts, an own /proc and /run, and loopback. Must be called by pid 1 of the new
 /// namespaces.
-pub(crate) fn furnish() -> Result<(), PlatformError> {
+pub(crate) fn furnish(needed: &[PathBuf]) -> Result<(), PlatformError> {
     let none: Option<&str> = None;
     let hidden = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
     mount(Some("none"), "/", none, MsFlags::MS_REC | MsFlags::MS_PRIVATE, none)
         .map_err(|e| os("make mounts private", e))?;
     mount(Some("proc"), "/proc", Some("proc"), hidden | MsFlags::MS_NOEXEC, none)
         .map_err(|e| os("mount /proc", e))?;
-    // The lock of iptables is in /run, which an ordinary user cannot write.
-    mount(Some("tmpfs"), "/run", Some("tmpfs"), hidden, none)
-        .map_err(|e| os("mount a tmpfs on /run", e))?;
+    cover_run(needed).map_err(|error| PlatformError::os("mount a tmpfs on /run", error))?;
     Route::open()?.link_up("lo")
+}
+
+/// The lock of iptables is in /run, which an ordinary user cannot write. But drives are mounted there too.
+fn cover_run(needed: &[PathBuf]) -> io::Result<()> {
+    let none: Option<&str> = None;
+    let entries = needed
+        .iter()
+        .flat_map(|path| path.ancestors())
+        .filter(|it| it.parent() == Some("/run".as_ref()));
+    let open = |entry| File::options().read(true).custom_flags(libc::O_PATH).open(entry).ok();
+    let kept = BTreeMap::from_iter(entries.filter_map(|entry| Some((entry, open(entry)?))));
+    mount(Some("tmpfs"), "/run", Some("tmpfs"), MsFlags::MS_NOSUID | MsFlags::MS_NODEV, none)?;
+    for (entry, opened) in kept {
+        if opened.metadata()?.is_dir() {
+            std::fs::create_dir(entry)?;
+        } else {
+            File::create(entry)?;
+        }
+        let source = format!("/proc/self/fd/{}", opened.as_raw_fd());
+        mount(Some(source.as_str()), entry, none, MsFlags::MS_BIND | MsFlags::MS_REC, none)?;
+    }
+    Ok(())
 }
 
 /// The pid of this process according to /proc, which still shows the outer namespaces.

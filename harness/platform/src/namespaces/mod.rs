@@ -25,5 +25,5 @@ pub use enter::{EnterError, EnterOptions, Entered, UserNamespace, enter};
 pub use platform::Namespaces;
 
 pub(crate) use iptables::{find_iptables, try_iptables};
-pub(crate) use netlink::{Route, Socket, VethPair};
+pub(crate) use netlink::{Route, VethPair};
 pub(crate) use nftables::install as install_nftables;

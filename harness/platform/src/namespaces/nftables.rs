@@ -5,16 +5,16 @@
 //! table bridge breakwater {
 //!   set cut { type iface_index . iface_index }
 //!   set shaped { type ipv4_addr . ipv4_addr }
-//!   chain forward {
-//!     hook forward
-//!     iif . oif @cut, counter, drop
-//!     meta protocol ip, ip saddr . ip daddr @shaped, drop      (the switch carries these)
-//!   }
+//!   chain cut { hook forward; iif . oif @cut, counter, drop }
+//!   chain shaped { hook forward; ip saddr . ip daddr @shaped, drop }   (the switch carries these)
 //! }
 //! ```
 //!
 //! A cut goes by the ports of the bridge, because the address of a multicast or broadcast names no
 //! node.
+//!
+//! A kernel without the family `bridge`, such as WSL 2's, gets the same sets in the family `netdev`. There each
+//! port drops shaped packets when they enter, and cut frames when they leave.
 //!
 //! A cut replaces the contents of a set in one transaction, so a partition of any size takes effect
 //! between two packets. Talks to the kernel directly; the program `nft` is not needed.
@@ -38,7 +38,6 @@ use crate::{
 const TABLE: &str = "breakwater";
 const CUT: Set = Set { name: "cut", id: 1, key: Key::Ports };
 const SHAPED: Set = Set { name: "shaped", id: 2, key: Key::Addresses };
-const CHAIN: &str = "forward";
 
 /// Elements in one message; a nested attribute is limited to 64 KiB, and an element takes 20 bytes.
 const ELEMENTS_MAX: usize = 1000;
@@ -48,7 +47,6 @@ mod nft {
     pub(super) const BATCH_BEGIN: u16 = 16;
     pub(super) const BATCH_END: u16 = 17;
     pub(super) const SUBSYSTEM: u16 = 10;
-    pub(super) const FAMILY_BRIDGE: u8 = 7;
 
     pub(super) const NEWTABLE: u16 = 0;
     pub(super) const NEWCHAIN: u16 = 3;
@@ -75,6 +73,10 @@ mod nft {
     pub(super) const HOOK_NUMBER: u16 = 1;
     pub(super) const HOOK_PRIORITY: u16 = 2;
     pub(super) const HOOK_FORWARD: u32 = 2;
+    pub(super) const HOOK_INGRESS: u32 = 0;
+    pub(super) const HOOK_EGRESS: u32 = 1;
+    pub(super) const HOOK_DEVICES: u16 = 4;
+    pub(super) const DEVICE_NAME: u16 = 1;
 
     pub(super) const RULE_TABLE: u16 = 1;
     pub(super) const RULE_CHAIN: u16 = 2;
@@ -92,6 +94,13 @@ mod nft {
     pub(super) const ELEMENT_KEY: u16 = 1;
 }
 
+/// The family of the table, with its number in linux/netfilter.h.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Family {
+    Netdev = 5,
+    Bridge = 7,
+}
+
 /// A set of directed pairs.
 #[derive(Debug, Clone, Copy)]
 struct Set {
@@ -104,7 +113,8 @@ struct Set {
 /// The key of a set: the two ends of a link, in four bytes each.
 #[derive(Debug, Clone, Copy)]
 enum Key {
-    /// By the ports at which a frame enters and leaves the bridge.
+    /// By the ports at which a frame enters and leaves the bridge. The family `netdev` has the end of
+    /// the sender's MAC address in place of the first port.
     Ports,
     /// By the source and the destination of an IPv4 packet.
     Addresses,
@@ -122,6 +132,7 @@ struct Links {
 #[derive(Debug)]
 pub(crate) struct Nftables {
     socket: Mutex<Socket>,
+    family: Family,
     /// Locked before `socket`, never after it.
     links: Mutex<Links>,
     topology: Arc<Topology>,
@@ -131,11 +142,11 @@ pub(crate) struct Nftables {
 impl Nftables {
     /// Installs the empty sets and the rules in this thread's network namespace.
     pub(crate) fn new(topology: Arc<Topology>) -> Result<Nftables, PlatformError> {
-        let mut socket = Socket::open(libc::NETLINK_NETFILTER)?;
-        install(&mut socket)?;
+        let ports = Vec::from_iter(topology.nodes.values().map(|node| node.cable.as_str()));
+        let (socket, family) = install(&ports)?;
         let prober = Prober::new(Arc::clone(&topology));
         let (socket, links) = (Mutex::new(socket), Mutex::default());
-        Ok(Nftables { socket, links, topology, prober })
+        Ok(Nftables { socket, family, links, topology, prober })
     }
 
     fn socket(&self) -> MutexGuard<'_, Socket> {
@@ -154,7 +165,7 @@ impl Nftables {
         let what = format!("replace the set of {} {} links", links.len(), set.name);
         let elements: Vec<_> =
             links.map(|link| self.element(set, link)).collect::<Result<_, _>>()?;
-        self.socket().transact(&what, replace(set, &elements))
+        self.socket().transact(&what, replace(self.family, set, &elements))
     }
 
     fn element(&self, set: Set, (from, to): Link) -> Result<[u8; 8], PlatformError> {
@@ -167,6 +178,9 @@ impl Nftables {
         let mut key = [0; 8];
         key[..4].copy_from_slice(&end(from)?);
         key[4..].copy_from_slice(&end(to)?);
+        if let (Family::Netdev, Key::Ports) = (self.family, set.key) {
+            key[..4].copy_from_slice(&super::topology::mac(from.0 as u8)[2..]);
+        }
         Ok(key)
     }
 }
@@ -191,8 +205,9 @@ impl Fabric for Nftables {
     }
 
     fn dropped(&self) -> Option<u64> {
-        let request =
-            message(nft::GETRULE, DUMP).text(nft::RULE_TABLE, TABLE).text(nft::RULE_CHAIN, CHAIN);
+        let request = message(self.family, nft::GETRULE, DUMP)
+            .text(nft::RULE_TABLE, TABLE)
+            .text(nft::RULE_CHAIN, CUT.name);
         let rules = self.socket().dump("read the drop counter", request).ok()?;
         rules.iter().find_map(|rule| counted_packets(rule))
     }
@@ -252,11 +267,16 @@ fn tcp_counters(snmp: &str) -> Option<TcpCounters> {
     Some(TcpCounters { resets: counter("EstabResets")?, checksum_errors: counter("InCsumErrors")? })
 }
 
-/// Installs table, sets, chain and rules. Also used by the capability probe.
-pub(crate) fn install(socket: &mut Socket) -> Result<(), PlatformError> {
-    let table = message(nft::NEWTABLE, ACK | CREATE).text(nft::TABLE_NAME, TABLE);
+/// Installs table, sets, chains and rules for these ports, in the first family that the kernel has.
+pub(crate) fn install(ports: &[&str]) -> Result<(Socket, Family), PlatformError> {
+    install_in(Family::Bridge, ports)
+        .or_else(|error| install_in(Family::Netdev, ports).or(Err(error)))
+}
+
+fn install_in(family: Family, ports: &[&str]) -> Result<(Socket, Family), PlatformError> {
+    let table = message(family, nft::NEWTABLE, ACK | CREATE).text(nft::TABLE_NAME, TABLE);
     let set = |set: Set| {
-        message(nft::NEWSET, ACK | CREATE)
+        message(family, nft::NEWSET, ACK | CREATE)
             .text(nft::SET_TABLE, TABLE)
             .text(nft::SET_NAME, set.name)
             .be32(nft::SET_FLAGS, 0)
@@ -264,17 +284,35 @@ pub(crate) fn install(socket: &mut Socket) -> Result<(), PlatformError> {
             .be32(nft::SET_KEY_LENGTH, 8)
             .be32(nft::SET_ID, set.id)
     };
-    let chain = message(nft::NEWCHAIN, ACK | CREATE)
-        .text(nft::CHAIN_TABLE, TABLE)
-        .text(nft::CHAIN_NAME, CHAIN)
-        .nested(nft::CHAIN_HOOK, |m| {
-            m.be32(nft::HOOK_NUMBER, nft::HOOK_FORWARD).be32(nft::HOOK_PRIORITY, 0)
-        })
-        .text(nft::CHAIN_TYPE, "filter")
-        .be32(nft::CHAIN_POLICY, libc::NF_ACCEPT as u32);
-    let rules = [rule(CUT, Counted::Yes), rule(SHAPED, Counted::No)];
-    let messages = [table, set(CUT), set(SHAPED), chain].into_iter().chain(rules).collect();
-    socket.transact("install the nftables sets and their rules", batch(messages))
+    // The cut comes first, so that it counts the packets of a link that is also shaped.
+    let chain = |set: Set, hook_of_ports| {
+        let hook = |m: Message| match family {
+            Family::Bridge => m.be32(nft::HOOK_NUMBER, nft::HOOK_FORWARD),
+            Family::Netdev => {
+                m.be32(nft::HOOK_NUMBER, hook_of_ports).nested(nft::HOOK_DEVICES, |m| {
+                    ports.iter().fold(m, |m, port| m.text(nft::DEVICE_NAME, port))
+                })
+            }
+        };
+        message(family, nft::NEWCHAIN, ACK | CREATE)
+            .text(nft::CHAIN_TABLE, TABLE)
+            .text(nft::CHAIN_NAME, set.name)
+            .nested(nft::CHAIN_HOOK, |m| hook(m).be32(nft::HOOK_PRIORITY, set.id))
+            .text(nft::CHAIN_TYPE, "filter")
+            .be32(nft::CHAIN_POLICY, libc::NF_ACCEPT as u32)
+    };
+    let messages = vec![
+        table,
+        set(CUT),
+        set(SHAPED),
+        chain(CUT, nft::HOOK_EGRESS),
+        chain(SHAPED, nft::HOOK_INGRESS),
+        rule(family, CUT, Counted::Yes),
+        rule(family, SHAPED, Counted::No),
+    ];
+    let mut socket = Socket::open(libc::NETLINK_NETFILTER)?;
+    socket.transact("install the nftables sets and their rules", batch(messages))?;
+    Ok((socket, family))
 }
 
 /// Whether a rule counts the packets that it drops.
@@ -288,15 +326,15 @@ enum Counted {
 const REGISTER: u32 = 8;
 
 /// `KEY @set, counter, drop`.
-fn rule(set: Set, counted: Counted) -> Message {
+fn rule(family: Family, set: Set, counted: Counted) -> Message {
     const VERDICT_REGISTER: u32 = 0;
     const DROP: u32 = 0;
-    message(nft::NEWRULE, ACK | CREATE | APPEND)
+    message(family, nft::NEWRULE, ACK | CREATE | APPEND)
         .text(nft::RULE_TABLE, TABLE)
-        .text(nft::RULE_CHAIN, CHAIN)
+        .text(nft::RULE_CHAIN, set.name)
         .nested(nft::RULE_EXPRESSIONS, |m| {
             let m = match set.key {
-                Key::Ports => load_ports(m),
+                Key::Ports => load_ports(family, m),
                 Key::Addresses => load_addresses(m),
             };
             let m =
@@ -312,11 +350,17 @@ fn rule(set: Set, counted: Counted) -> Message {
         })
 }
 
-/// `iif . oif`.
-fn load_ports(m: Message) -> Message {
+/// `iif . oif`, or `@ll,64,32 . oif`.
+fn load_ports(family: Family, m: Message) -> Message {
+    const LINK_HEADER: u32 = 0;
     const META_IIF: u32 = 4;
     const META_OIF: u32 = 5;
-    let m = expression(m, "meta", |m| m.be32(1, REGISTER).be32(2, META_IIF));
+    let m = match family {
+        Family::Bridge => expression(m, "meta", |m| m.be32(1, REGISTER).be32(2, META_IIF)),
+        Family::Netdev => expression(m, "payload", |m| {
+            m.be32(1, REGISTER).be32(2, LINK_HEADER).be32(3, 8).be32(4, 4)
+        }),
+    };
     expression(m, "meta", |m| m.be32(1, REGISTER + 1).be32(2, META_OIF))
 }
 
@@ -346,9 +390,11 @@ fn expression(m: Message, name: &str, data: impl FnOnce(Message) -> Message) -> 
 }
 
 /// Replaces the elements of the set, in one transaction.
-fn replace(set: Set, elements: &[[u8; 8]]) -> Vec<Message> {
+fn replace(family: Family, set: Set, elements: &[[u8; 8]]) -> Vec<Message> {
     let head = |kind, flags| {
-        message(kind, flags).text(nft::ELEMENTS_TABLE, TABLE).text(nft::ELEMENTS_SET, set.name)
+        message(family, kind, flags)
+            .text(nft::ELEMENTS_TABLE, TABLE)
+            .text(nft::ELEMENTS_SET, set.name)
     };
     let mut messages = vec![head(nft::DELSETELEM, ACK)];
     for chunk in elements.chunks(ELEMENTS_MAX) {
@@ -363,8 +409,8 @@ fn replace(set: Set, elements: &[[u8; 8]]) -> Vec<Message> {
     batch(messages)
 }
 
-fn message(kind: u16, flags: u16) -> Message {
-    Message::new(nft::SUBSYSTEM << 8 | kind, flags, &[nft::FAMILY_BRIDGE, 0, 0, 0])
+fn message(family: Family, kind: u16, flags: u16) -> Message {
+    Message::new(nft::SUBSYSTEM << 8 | kind, flags, &[family as u8, 0, 0, 0])
 }
 
 fn batch(messages: Vec<Message>) -> Vec<Message> {

@@ -173,7 +173,7 @@ pub(crate) fn enter_network(namespace: std::os::fd::BorrowedFd<'_>) -> std::io::
     setns(namespace, CloneFlags::CLONE_NEWNET).map_err(Into::into)
 }
 
-fn mac(host: u8) -> [u8; 6] {
+pub(super) fn mac(host: u8) -> [u8; 6] {
     [2, 0, 10, 77, 0, host]
 }
 

@@ -124,7 +124,7 @@ pub struct Measurement<'a> {
     #[doc(hidden)]
     pub warm_up: u64,
     served: costs::Served,
-    /// What the nodes used; empty for an external cluster, and for a run of an earlier release.
+    /// The resources that the nodes used; empty for an external cluster, and for a run of an earlier release.
     pub(crate) samples: Vec<resources::Sample>,
 }
 

@@ -10,7 +10,7 @@ use super::places::is_of_host;
 /// the project on the machine, so that a relative path which leaves the project still finds its file.
 pub(crate) const PROJECT: &str = "/mnt/home/user/src/project";
 /// Number of those folders.
-pub(crate) const LINKED_LEVELS: usize = 3;
+const LINKED_LEVELS: usize = 3;
 /// The first program in a world.
 pub(crate) const PROGRAM: &str = "/mnt/bin/harness";
 
@@ -36,12 +36,18 @@ impl FixedPlaces {
 
     /// The path on the machine for a path in a world.
     pub fn outside(&self, path: &Path) -> PathBuf {
-        match (&self.program, &self.project, path.strip_prefix(PROJECT)) {
-            (Some(program), ..) if path == Path::new(PROGRAM) => program.clone(),
-            (_, Some(project), Ok(below)) => joined(project, below),
-            _ => path.to_owned(),
-        }
+        let program = self.program.clone().filter(|_| path == Path::new(PROGRAM));
+        let mut folders =
+            self.project.iter().flat_map(|project| project.ancestors()).zip(project_folders());
+        let of_project =
+            folders.find_map(|(real, fixed)| Some(joined(real, path.strip_prefix(fixed).ok()?)));
+        program.or(of_project).unwrap_or_else(|| path.to_owned())
     }
+}
+
+/// [`PROJECT`], and the folders above it that have links.
+pub(crate) fn project_folders() -> impl Iterator<Item = &'static Path> {
+    Path::new(PROJECT).ancestors().take(1 + LINKED_LEVELS)
 }
 
 /// Appends a relative path, which may be empty.
@@ -51,7 +57,11 @@ pub(crate) fn joined(folder: &Path, below: &Path) -> PathBuf {
 
 /// Whether a path in a world leads to a file of the machine.
 pub(crate) fn is_input(path: &Path) -> bool {
-    is_of_host(path) || is_of_project(path) || path == Path::new(PROGRAM)
+    let is_neighbour = || {
+        project_folders().last().is_some_and(|top| path.starts_with(top))
+            && !Path::new(PROJECT).starts_with(path)
+    };
+    is_of_host(path) || is_of_project(path) || path == Path::new(PROGRAM) || is_neighbour()
 }
 
 pub(crate) fn is_of_project(path: &Path) -> bool {

@@ -87,6 +87,9 @@ pub struct Setup {
     /// The groups within which faults at events count a majority. Without any, all nodes are one group
     /// that has every effect.
     pub groups: Vec<NodeGroup>,
+    /// Absolute paths that programs need. A world shows an entry of the machine's /mnt only if it holds such a path.
+    #[doc(hidden)]
+    pub needed: Vec<PathBuf>,
 }
 
 /// Nodes with the same task.

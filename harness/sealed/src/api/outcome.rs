@@ -19,7 +19,7 @@ pub struct Outcome {
     pub refused: Vec<Refused>,
     /// The files of the machine that programs used.
     pub files: HostFiles,
-    /// The places of the machine that were read-only, because they could get no overlay.
+    /// The places of the machine at which a write failed, because they could get no overlay.
     pub read_only: Vec<String>,
     /// The records that [`Setup::observe`](crate::Setup::observe) asked for.
     pub observed: Option<Observed>,
@@ -27,7 +27,7 @@ pub struct Outcome {
     /// [`Setup::reports_spins`](crate::Setup::reports_spins) is set. The status is then 137.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spin: Option<Spin>,
-    /// What the nodes used since [`Request::Begin`](crate::requests::Request::Begin).
+    /// The resources that the nodes used since [`Request::Begin`](crate::requests::Request::Begin).
     #[doc(hidden)]
     #[serde(default)]
     pub resources: Vec<resources::Sample>,

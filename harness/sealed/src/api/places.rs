@@ -19,6 +19,9 @@ pub const IMAGES: &str = "/mnt/images";
 
 /// The folders in which a world has its own files instead of those of the machine.
 pub(crate) const OF_THE_WORLD: [&str; 4] = [ROOT, "/dev", "/proc", "/sys"];
+/// The entries of [`ROOT`] that a world makes itself, without the numbers at their ends.
+const OWN_ENTRIES: [&str; 8] =
+    ["bin", "clock-", "etc", "home", "images", "run", "stand-in-", "tmp"];
 /// The files with which a world resolves names.
 pub(crate) const NAME_FILES: [&str; 3] = ["/etc/hosts", "/etc/nsswitch.conf", "/etc/resolv.conf"];
 /// The folders in which all programs of the machine leave temporary files.
@@ -72,8 +75,14 @@ pub(crate) fn host_name(node: u16) -> String {
     hosts().get(node).map_or_else(|| format!("n{node}"), |host| host.name.clone())
 }
 
-/// Whether a file of the machine at this absolute path shows in a world.
+/// Whether a file of the machine at this absolute path can show in a world. Below [`ROOT`] it needs
+/// [`Setup::needed`](crate::Setup::needed).
 pub fn is_of_host(path: &Path) -> bool {
+    if let Some(entry) = path.strip_prefix(ROOT).ok().and_then(|below| below.iter().next()) {
+        let entry = entry.to_string_lossy();
+        let kind = entry.trim_end_matches(|letter: char| letter.is_ascii_digit());
+        return !OWN_ENTRIES.contains(&if kind.ends_with('-') { kind } else { &entry });
+    }
     !OF_THE_WORLD.iter().any(|own| path.starts_with(own))
         && !NAME_FILES.iter().any(|own| path == Path::new(own))
         && !path.as_os_str().as_encoded_bytes().starts_with(JAVA_COUNTERS.as_bytes())

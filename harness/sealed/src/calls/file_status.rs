@@ -234,7 +234,7 @@ impl World {
             // A new file in the project is no change of an input, unless a program uses it.
             let used = if is_of_project(&path) { Use::Status } else { Use::Content };
             self.files.of_host.note(&path, used);
-        } else if !is_of_root(&path) {
+        } else if is_of_proc(&path) || self.fixed_places.is_none() && !is_of_root(&path) {
             return perform();
         }
         self.list_by_hash(id, &path)

@@ -61,7 +61,7 @@ fn named(number: i64, arguments: [u64; 6]) -> Option<(Name, Effect)> {
         SYS_creat => (path, Effect::Opens(O_WRONLY | O_CREAT | O_TRUNC)),
         SYS_execve => (path, Effect::Executes),
         SYS_execveat => (path_at, Effect::Executes),
-        SYS_stat | SYS_lstat | SYS_access | SYS_readlink => (path, Effect::Examines),
+        SYS_stat | SYS_lstat | SYS_access | SYS_readlink | SYS_chdir => (path, Effect::Examines),
         SYS_newfstatat | SYS_statx | SYS_faccessat | SYS_faccessat2 | SYS_readlinkat => {
             (path_at, Effect::Examines)
         }
@@ -125,6 +125,9 @@ impl World {
                     if self.named_path(id).is_some_and(is_own_bytecode) {
                         return refuse(ENOENT);
                     }
+                    if let Some(errno) = self.refusal_of_write(id) {
+                        return refuse(errno);
+                    }
                 }
             }
         }
@@ -178,7 +181,15 @@ impl World {
         if matches!(effect, Effect::Opens(_) | Effect::Executes) {
             self.saw(id, path.as_os_str().as_bytes());
         }
-        self.files.calls.insert(id, FileCall { path, creates, has_stand_in: false });
+        let written = match effect {
+            _ if !is_input(&path) => None,
+            Effect::Opens(_) if creates => path.parent(),
+            Effect::Opens(flags) if flags & (O_WRONLY | O_RDWR) != 0 => Some(path.as_path()),
+            Effect::Creates | Effect::Links(_) if is_missing(&path) => path.parent(),
+            _ => None,
+        };
+        let written = written.map(Path::to_owned);
+        self.files.calls.insert(id, FileCall { path, creates, written, has_stand_in: false });
     }
 
     /// Notes the effect of a call that has ended. Returns the file that the call named.
@@ -194,6 +205,7 @@ impl World {
             // A file that is gone by now needs no times.
             let _ = self.note_effect(id, &call, name, effect, result);
         }
+        self.note_write(&call, result);
         Some(call.path)
     }
 

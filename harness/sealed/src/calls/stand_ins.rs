@@ -173,9 +173,10 @@ fn task_status(real: &str, processors: usize) -> String {
     )
 }
 
-/// A memory map without the numbers of devices and files.
+/// A memory map without the numbers of devices and files, and without the pages that differ between kernels.
 fn maps(real: &str) -> String {
-    let lines = real.lines().map(|line| {
+    let is_of_kernel = |line: &str| line.contains(" [vvar") || line.ends_with(" [vsyscall]");
+    let lines = real.lines().filter(|line| !is_of_kernel(line)).map(|line| {
         let words: Vec<&str> = line.splitn(6, ' ').collect();
         match words.as_slice() {
             [range, rights, offset, _, _, file] => {

@@ -13,7 +13,6 @@ use disk::{
     DiskConditions, DiskCounters, Inode, Moment, NameRule, PowerLoss, Syncs, Tree, Unsynced,
 };
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
-use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -75,9 +74,6 @@ pub(crate) struct Disk {
 
 impl Disk {
     pub(super) fn create(node: u16, now: u64) -> io::Result<Disk> {
-        // The undo log keeps every changed file open.
-        let (_, most) = getrlimit(Resource::RLIMIT_NOFILE)?;
-        setrlimit(Resource::RLIMIT_NOFILE, most, most)?;
         let folder = PathBuf::from(format!("{NODES}/n{node}/disk"));
         fs::create_dir_all(&folder)?;
         memory(&folder)?;

@@ -22,8 +22,9 @@ use nix::sys::stat::{Mode, SFlag, mknod};
 use nix::sys::statvfs::{FsFlags, statvfs};
 use nix::unistd::{AccessFlags, access, getuid};
 
+use super::patch::Patch;
 use super::{bind, memory, remount_read_only};
-use crate::api::places::{JAVA_COUNTERS, OF_THE_WORLD, SHARED_TEMPORARY, is_of_host};
+use crate::api::places::{JAVA_COUNTERS, SHARED_TEMPORARY, is_of_host};
 
 /// File systems with the state of the kernel instead of files. Their folders stay empty.
 const WITHOUT_FILES: [&str; 12] = [
@@ -40,14 +41,16 @@ const WITHOUT_FILES: [&str; 12] = [
     "rpc_pipefs",
     "sysfs",
 ];
+/// Memory for the copy and its changes covers this folder, in which no user keeps files.
+const STORE: &str = "/sys";
 /// Most entries of a folder that get a mount each.
 const ENTRIES_MAX: usize = 512;
 
 /// The mount points of the machine, each with whether it has files.
-pub(super) struct Mounts(BTreeMap<PathBuf, bool>);
+struct Mounts(BTreeMap<PathBuf, bool>);
 
 impl Mounts {
-    pub(super) fn read() -> io::Result<Mounts> {
+    fn read() -> io::Result<Mounts> {
         Ok(Mounts::parse(&fs::read("/proc/self/mountinfo")?))
     }
 
@@ -94,8 +97,10 @@ pub(crate) fn unescape(mut text: &[u8]) -> PathBuf {
 /// The copy.
 pub(super) struct Layers {
     mounts: Mounts,
-    /// A folder in memory for the copy and its changes.
-    store: PathBuf,
+    /// The folders that stay empty.
+    left_out: &'static [&'static str],
+    /// The differences between the copy and the machine.
+    patch: Patch,
     overlays: usize,
     /// The root of the copy.
     pub(super) root: PathBuf,
@@ -106,18 +111,24 @@ pub(super) struct Layers {
 }
 
 impl Layers {
-    /// Makes the copy in `store`, which is empty memory.
-    pub(super) fn build(mounts: Mounts, store: &Path) -> io::Result<Layers> {
+    /// Makes the copy. The calling process must have mounts of its own.
+    pub(super) fn build(left_out: &'static [&'static str], patch: Patch) -> io::Result<Layers> {
+        let mounts = Mounts::read()?;
+        memory(STORE)?;
         let mut layers = Layers {
             mounts,
-            store: store.to_owned(),
+            left_out,
+            patch,
             overlays: 0,
-            root: store.join("root"),
+            root: Path::new(STORE).join("root"),
             devices: BTreeSet::new(),
             read_only: Vec::new(),
         };
         fs::create_dir(&layers.root)?;
         layers.cover(Path::new("/"))?;
+        left_out
+            .iter()
+            .try_for_each(|folder| fs::create_dir_all(layers.target(folder.as_ref())))?;
         Ok(layers)
     }
 
@@ -126,11 +137,24 @@ impl Layers {
         self.root.join(place.strip_prefix("/").unwrap_or(place))
     }
 
+    /// A copy of a file or folder, even if a world has its own files at that path.
+    pub(super) fn copy_of(&mut self, place: &Path) -> io::Result<PathBuf> {
+        if is_of_host(place) && self.target(place).exists() {
+            return Ok(self.target(place));
+        }
+        let root = std::mem::replace(&mut self.root, Path::new(STORE).join("aside"));
+        let copy = self.target(place);
+        copy.parent().map_or(Ok(()), fs::create_dir_all)?;
+        self.cover(place)?;
+        self.root = root;
+        Ok(copy)
+    }
+
     /// Shows a file or folder of the machine in the copy.
-    fn cover(&mut self, place: &Path) -> io::Result<()> {
+    pub(super) fn cover(&mut self, place: &Path) -> io::Result<()> {
         let target = self.target(place);
-        if let Some(own) = OF_THE_WORLD.iter().find(|own| place.starts_with(own)) {
-            return fs::create_dir_all(self.target(own.as_ref()));
+        if self.patch.replaces(place) {
+            return self.patch.replace(place, &target);
         }
         // A place that cannot be reached is missing in the world, like a mount of another user.
         let Ok(metadata) = fs::symlink_metadata(place) else { return Ok(()) };
@@ -153,22 +177,32 @@ impl Layers {
         let is_root = folder.parent().is_none();
         let has_files = is_root || self.mounts.0.get(folder) != Some(&false);
         let has_mounts = is_root || self.mounts.below(folder).next().is_some();
-        if has_files && !has_mounts && is_read_only(folder) {
+        let is_patched = self.patch.changes(folder);
+        if has_files && !has_mounts && !is_patched && is_read_only(folder) {
             return self.show_read_only(folder, target);
         }
         let below = if !has_files || self.overlay(folder, target).is_ok() {
-            self.mounts.outermost_below(folder)
-        } else if let Some(entries) = has_mounts.then(|| entries(folder)).flatten() {
+            BTreeSet::from_iter(
+                self.mounts
+                    .outermost_below(folder)
+                    .into_iter()
+                    .chain(self.patch.closed_below(folder)),
+            )
+        } else if let Some(entries) = (has_mounts || is_patched).then(|| entries(folder)).flatten()
+        {
             memory(target)?;
             imitate(folder, target)?;
-            entries
+            entries.into_iter().chain(self.patch.entries_of(folder)).collect()
         } else {
             return self.show_read_only(folder, target);
         };
         for place in below {
+            if is_root && self.left_out.iter().any(|folder| place.starts_with(folder)) {
+                continue;
+            }
             match self.cover(&place) {
                 // It was removed meanwhile.
-                Err(_) if !place.exists() => {}
+                Err(_) if !place.exists() && !self.patch.changes(&place) => {}
                 covered => covered?,
             }
         }
@@ -177,12 +211,13 @@ impl Layers {
 
     fn overlay(&mut self, folder: &Path, target: &Path) -> io::Result<()> {
         self.overlays += 1;
-        let upper = self.store.join(format!("upper-{}", self.overlays));
-        let work = self.store.join(format!("work-{}", self.overlays));
+        let upper = Path::new(STORE).join(format!("upper-{}", self.overlays));
+        let work = Path::new(STORE).join(format!("work-{}", self.overlays));
         fs::create_dir(&upper)?;
         fs::create_dir(&work)?;
         imitate(folder, &upper)?;
         prepare_temporary(folder, &upper)?;
+        self.patch.write_below(folder, &upper)?;
         // By a descriptor, because commas and colons have a meaning in the options.
         let lower = File::options().read(true).custom_flags(libc::O_PATH).open(folder)?;
         // Without `xino` a folder gets another inode number whenever it leaves the kernel's cache.
@@ -197,7 +232,12 @@ impl Layers {
             mount(Some("overlay"), target, Some("overlay"), flags, Some(options))
         };
         // Linux has the option since 5.11, and needs it in a user namespace only.
-        Ok(mount(&format!("{options},userxattr")).or_else(|_| mount(&options))?)
+        let mounted = mount(&format!("{options},userxattr")).or_else(|_| mount(&options));
+        if mounted.is_err() {
+            // The files of the patch take memory.
+            fs::remove_dir_all(&upper)?;
+        }
+        Ok(mounted?)
     }
 
     fn show_read_only(&mut self, place: &Path, target: &Path) -> io::Result<()> {
@@ -244,7 +284,7 @@ fn is_leftover(entry: &fs::DirEntry) -> bool {
 }
 
 /// Gives a folder of the copy the rights that this user has for the folder of the machine.
-fn imitate(folder: &Path, copy: &Path) -> io::Result<()> {
+pub(super) fn imitate(folder: &Path, copy: &Path) -> io::Result<()> {
     let metadata = fs::metadata(folder)?;
     let mut mode = metadata.mode();
     if getuid().is_root() {
@@ -273,12 +313,15 @@ fn prepare_temporary(folder: &Path, upper: &Path) -> io::Result<()> {
             imitate(&folder.join(part), &upper.join(part))?;
         }
         for entry in fs::read_dir(shared).into_iter().flatten().flatten().filter(is_leftover) {
-            // A character device with the number 0 hides a name in an overlay.
-            let name = upper.join(below).join(entry.file_name());
-            mknod(&name, SFlag::S_IFCHR, Mode::empty(), 0)?;
+            hide(&upper.join(below).join(entry.file_name()))?;
         }
     }
     Ok(())
+}
+
+/// A character device with the number 0 hides a name in an overlay.
+pub(super) fn hide(name: &Path) -> io::Result<()> {
+    Ok(mknod(name, SFlag::S_IFCHR, Mode::empty(), 0)?)
 }
 
 #[cfg(test)]

@@ -17,13 +17,15 @@
 mod layers;
 mod machine;
 pub(crate) mod node_machine;
-pub(crate) mod project;
+mod patch;
+mod project;
+pub(crate) mod restored;
 pub(crate) mod roots;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
@@ -34,10 +36,12 @@ use nix::sys::signal::Signal;
 use nix::sys::statvfs::{FsFlags, statvfs};
 use nix::unistd::{ForkResult, Whence, chroot, fork, getgid, getuid, lseek, pipe, sethostname};
 
+use self::layers::Layers;
 pub(crate) use self::layers::unescape;
-use self::layers::{Layers, Mounts};
 pub(crate) use self::machine::{processor_list, processor_mask};
 use crate::WorldError;
+use crate::api::options::Setup;
+use crate::api::places::is_of_host;
 use crate::api::places::{IMAGES, NODES, OF_THE_WORLD, ROOT, RUN, TEMPORARY};
 
 /// The parts of /proc through which root could change the machine.
@@ -61,57 +65,44 @@ pub(crate) struct Enclosure {
 /// Enters fresh namespaces. The calling process must have one thread, and cannot go back.
 pub(crate) fn enter(
     folder: &Path,
-    images: &[PathBuf],
+    setup: &Setup,
     processors: usize,
 ) -> Result<Enclosure, WorldError> {
     let failed = |what: &'static str| move |source| WorldError::Enclosure { what, source };
     let folder = folder.canonicalize().map_err(failed("find the folder of the run"))?;
     let proc = File::open("/proc").map_err(failed("open /proc"))?;
-    let (uid, gid) = (getuid(), getgid());
-    let mut flags = CloneFlags::CLONE_NEWNS
-        | CloneFlags::CLONE_NEWPID
-        | CloneFlags::CLONE_NEWNET
-        | CloneFlags::CLONE_NEWUTS
-        | CloneFlags::CLONE_NEWIPC;
-    if !uid.is_root() {
-        flags |= CloneFlags::CLONE_NEWUSER;
-    }
-    unshare(flags).map_err(io::Error::from).map_err(failed("create namespaces"))?;
-    if !uid.is_root() {
-        // A process without privileges may map its own ids only.
-        let map = |file: &str, text: String| fs::write(format!("/proc/self/{file}"), text);
-        map("setgroups", "deny".to_owned())
-            .and_then(|()| map("uid_map", format!("{uid} {uid} 1")))
-            .and_then(|()| map("gid_map", format!("{gid} {gid} 1")))
-            .map_err(failed("map the user into its namespace"))?;
-    }
+    separate(
+        CloneFlags::CLONE_NEWPID
+            | CloneFlags::CLONE_NEWNET
+            | CloneFlags::CLONE_NEWUTS
+            | CloneFlags::CLONE_NEWIPC,
+    )?;
     sethostname("sealed").map_err(io::Error::from).map_err(failed("set the host name"))?;
-    let private = MsFlags::MS_REC | MsFlags::MS_PRIVATE;
-    mounted(None, "/", private).map_err(failed("separate the mounts"))?;
-    // It may be below the folder that is hidden now.
-    let run = File::open(&folder).map_err(failed("open the folder of the run"))?;
-    let opened = images.iter().map(File::open).collect::<io::Result<Vec<File>>>();
-    let opened = opened.map_err(failed("open the folder of an image"))?;
-    let mounts = Mounts::read().map_err(failed("read the mounts of the machine"))?;
-    memory(ROOT).map_err(failed("mount memory on /mnt"))?;
-    let layers = Layers::build(mounts, ROOT.as_ref());
-    let layers = layers.map_err(failed("make a private copy of the file systems"))?;
+
+    let layers = Layers::build(&OF_THE_WORLD, patch::Patch::default());
+    let mut layers = layers.map_err(failed("make a private copy of the file systems"))?;
     let inside = |path: &str| layers.target(path.as_ref());
-    for own in OF_THE_WORLD {
-        fs::create_dir_all(inside(own)).map_err(failed("create a folder of the world"))?;
-    }
     machine::make_devices(&inside("/dev")).map_err(failed("make /dev for the world"))?;
     memory(inside(ROOT)).map_err(failed("mount the memory of the world"))?;
     for folder in [RUN, TEMPORARY] {
         fs::create_dir(inside(folder)).map_err(failed("create a folder of the world"))?;
     }
-    let source = |folder: &File| PathBuf::from(format!("/proc/self/fd/{}", folder.as_raw_fd()));
-    bind(&source(&run), &inside(RUN)).map_err(failed("mount the folder of the run"))?;
-    for (image, folder) in images.iter().zip(opened) {
+    bind(&folder, &inside(RUN)).map_err(failed("mount the folder of the run"))?;
+    for image in &setup.images {
         let target = inside(IMAGES).join(image.file_name().unwrap_or_default());
-        let shown = fs::create_dir_all(&target).and_then(|()| bind(&source(&folder), &target));
+        let shown = fs::create_dir_all(&target).and_then(|()| bind(image, &target));
         shown.and_then(|()| remount_read_only(&target)).map_err(failed("mount an image"))?;
     }
+    let below_root = |path: &'_ PathBuf| {
+        Some(path.ancestors().find(|it| it.parent() == Some(ROOT.as_ref()))?.to_owned())
+    };
+    for entry in
+        BTreeSet::from_iter(setup.needed.iter().filter_map(below_root).filter(|it| is_of_host(it)))
+    {
+        layers.cover(&entry).map_err(failed("show a folder of /mnt"))?;
+    }
+    let shown = project::show(&setup.fixed_places.clone().unwrap_or_default(), &mut layers);
+    shown.map_err(failed("show the project and the harness at their fixed paths"))?;
     change_root(&layers.root).map_err(failed("enter the private copy"))?;
     fs::create_dir_all(NODES).map_err(failed("create the folder of the nodes"))?;
     let nodes = File::open(NODES).map_err(failed("open the folder of the nodes"))?;
@@ -127,6 +118,25 @@ pub(crate) fn enter(
     let others = [RUN, "/proc"].into_iter().filter_map(|folder| fs::metadata(folder).ok());
     host_devices.extend(others.map(|metadata| metadata.dev()));
     Ok(Enclosure { proc, nodes: nodes.into(), host_devices, read_only, _keeper: keeper })
+}
+
+/// Gives this process mounts of its own, and these further namespaces.
+fn separate(mut flags: CloneFlags) -> Result<(), WorldError> {
+    let failed = |what: &'static str| move |source| WorldError::Enclosure { what, source };
+    let (uid, gid) = (getuid(), getgid());
+    flags.set(CloneFlags::CLONE_NEWUSER, !uid.is_root());
+    unshare(flags | CloneFlags::CLONE_NEWNS)
+        .map_err(io::Error::from)
+        .map_err(failed("create namespaces"))?;
+    if !uid.is_root() {
+        // A process without privileges may map its own ids only.
+        let map = |file: &str, text: String| fs::write(format!("/proc/self/{file}"), text);
+        map("setgroups", "deny".to_owned())
+            .and_then(|()| map("uid_map", format!("{uid} {uid} 1")))
+            .and_then(|()| map("gid_map", format!("{gid} {gid} 1")))
+            .map_err(failed("map the user into its namespace"))?;
+    }
+    mounted(None, "/", MsFlags::MS_REC | MsFlags::MS_PRIVATE).map_err(failed("separate the mounts"))
 }
 
 /// Unlike pivot_root(2), this also works on a machine that runs from its initial RAM disk.

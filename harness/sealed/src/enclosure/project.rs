@@ -1,4 +1,4 @@
-//! Shows the project and the first program at their fixed paths.
+//! Shows the project and the first program at their fixed paths, wherever the machine has them.
 
 use std::fs::{self, File};
 use std::io;
@@ -6,33 +6,38 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 
 use super::bind;
-use crate::FixedPlaces;
-use crate::api::fixed_places::{LINKED_LEVELS, PROGRAM, PROJECT};
+use super::layers::Layers;
+use crate::api::fixed_places::{FixedPlaces, PROGRAM, PROJECT, project_folders};
+use crate::api::places::is_of_host;
 
 /// Most entries of a folder above the project that get a link.
 const LINKS_MAX: usize = 20_000;
 
-/// Must be called inside of the private copy of the machine, so that writes still go to memory.
-pub(crate) fn show(places: &FixedPlaces) -> io::Result<()> {
+/// Mounts them from the private copy of the machine, so that writes still go to memory.
+pub(super) fn show(places: &FixedPlaces, layers: &mut Layers) -> io::Result<()> {
     if let Some(program) = &places.program {
-        let fixed = Path::new(PROGRAM);
+        let fixed = layers.target(PROGRAM.as_ref());
         fixed.parent().map_or(Ok(()), fs::create_dir_all)?;
-        File::create(fixed)?;
-        bind(program, fixed)?;
+        File::create(&fixed)?;
+        bind(&layers.copy_of(program)?, &fixed)?;
     }
     let Some(project) = &places.project else { return Ok(()) };
-    let fixed = Path::new(PROJECT);
-    fs::create_dir_all(fixed)?;
-    bind(project, fixed)?;
-    for (above, fixed_above) in
-        project.ancestors().zip(fixed.ancestors()).skip(1).take(LINKED_LEVELS)
-    {
-        // A user may be allowed to pass through a folder, but not to list it.
-        for entry in fs::read_dir(above).into_iter().flatten().flatten().take(LINKS_MAX) {
-            match symlink(entry.path(), fixed_above.join(entry.file_name())) {
-                Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
-                _ => {}
-            }
+    let fixed = layers.target(PROJECT.as_ref());
+    fs::create_dir_all(&fixed)?;
+    bind(&layers.copy_of(project)?, &fixed)?;
+    for (above, fixed_above) in project.ancestors().zip(project_folders()).skip(1) {
+        link_entries(above, &layers.target(fixed_above))?;
+    }
+    Ok(())
+}
+
+fn link_entries(folder: &Path, links: &Path) -> io::Result<()> {
+    // A user may be allowed to pass through a folder, but not to list it.
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten().take(LINKS_MAX);
+    for entry in entries.filter(|entry| is_of_host(&entry.path())) {
+        match symlink(entry.path(), links.join(entry.file_name())) {
+            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
+            _ => {}
         }
     }
     Ok(())

@@ -94,6 +94,7 @@ pub(crate) fn start(
 /// Makes this process ready for the program.
 fn prepare(null: &File, log: &File, folder: &Path, filter: &[libc::sock_filter]) -> io::Result<()> {
     nix::unistd::setsid()?;
+    resources::limits::fix()?;
     std::env::set_current_dir(folder)?;
     let check = |result: i64| match result {
         -1 => Err(io::Error::last_os_error()),
@@ -109,7 +110,7 @@ fn prepare(null: &File, log: &File, folder: &Path, filter: &[libc::sock_filter])
         check(libc::dup2(log.as_raw_fd(), 1).into())?;
         check(libc::dup2(log.as_raw_fd(), 2).into())?;
         check(libc::syscall(libc::SYS_close_range, 3, u32::MAX, 0))?;
-        for signal in [libc::SIGPIPE, libc::SIGCHLD, libc::SIGINT, libc::SIGTERM, libc::SIGHUP] {
+        for signal in 1..=libc::SIGRTMAX() {
             libc::signal(signal, libc::SIG_DFL);
         }
         let mut none: libc::sigset_t = std::mem::zeroed();

@@ -48,7 +48,11 @@ impl Fingerprint {
 
     /// Replaces the paths of its files.
     pub fn move_files(&mut self, new_path: impl Fn(&Path) -> PathBuf) {
-        self.code = moved(std::mem::take(&mut self.code), new_path);
+        let new_name = |path: String| new_path(path.as_ref()).to_string_lossy().into_owned();
+        self.code = std::mem::take(&mut self.code)
+            .into_iter()
+            .map(|(path, hash)| (new_name(path), hash))
+            .collect();
     }
 
     /// Whether a program with the bytes of this file ran.
@@ -72,15 +76,6 @@ impl Fingerprint {
         changes.extend(changed.map(|(path, _)| format!("{path} has changed")));
         changes
     }
-}
-
-/// The same facts under other paths.
-pub(super) fn moved<Facts>(
-    files: BTreeMap<String, Facts>,
-    new_path: impl Fn(&Path) -> PathBuf,
-) -> BTreeMap<String, Facts> {
-    let new_name = |path: String| new_path(path.as_ref()).to_string_lossy().into_owned();
-    files.into_iter().map(|(path, facts)| (new_name(path), facts)).collect()
 }
 
 /// The hash of a file as a fingerprint has it, or the reason why there is none.

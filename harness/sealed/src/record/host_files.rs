@@ -9,26 +9,29 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use crate::record::cache::Cache;
-use crate::record::fingerprint::{content, moved};
+use crate::record::fingerprint::content;
 use crate::record::log::hash;
 
 /// The files, by the paths that the programs used.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct HostFiles(BTreeMap<String, Seen>);
+pub struct HostFiles(pub(super) BTreeMap<String, Seen>);
 
 /// The facts about a file that a world has learned. A missing file has none.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-struct Seen {
+pub(super) struct Seen {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     mode: Option<u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     size: Option<u64>,
     /// Hash of its bytes, or of the names in a folder.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    content: Option<String>,
+    pub(super) content: Option<String>,
     /// Seconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    modified: Option<i64>,
+    pub(super) modified: Option<i64>,
+    /// The errno of the first write to the file, or of the first new entry in the folder; 0 for success.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) write: Option<i32>,
 }
 
 /// The way in which a world used a file.
@@ -40,6 +43,8 @@ pub(crate) enum Use {
     Content,
     /// It saw the time of its last change.
     Time,
+    /// It tried to write there, with this errno or 0.
+    Write(i32),
 }
 
 /// Most files of a world. Further ones are not recorded.
@@ -54,6 +59,7 @@ impl HostFiles {
             Use::Status => {}
             Use::Content => seen.content = Some(String::new()),
             Use::Time => seen.modified = Some(0),
+            Use::Write(errno) => seen.write = seen.write.or(Some(errno)),
         }
     }
 
@@ -66,7 +72,17 @@ impl HostFiles {
 
     /// Replaces the paths of the files.
     pub fn move_files(&mut self, new_path: impl Fn(&Path) -> PathBuf) {
-        self.0 = moved(std::mem::take(&mut self.0), new_path);
+        for (path, seen) in std::mem::take(&mut self.0) {
+            // A world has several paths for a file of the project.
+            let known =
+                self.0.entry(new_path(path.as_ref()).to_string_lossy().into_owned()).or_default();
+            *known = Seen {
+                content: seen.content.or(known.content.take()),
+                modified: seen.modified.or(known.modified),
+                write: seen.write.or(known.write),
+                ..seen
+            };
+        }
     }
 
     /// The changes since the world ran, one sentence each.
@@ -87,10 +103,10 @@ impl HostFiles {
 }
 
 impl Seen {
-    /// Permissions of the group and of others do not count. They follow from the umask of a checkout.
+    /// Only the owner's rights to read and execute count. The other rights differ between checkouts and users.
     fn differs_from(&self, other: &Seen) -> bool {
         let of_owner =
-            |seen: &Seen| Seen { mode: seen.mode.map(|mode| mode & !0o077), ..seen.clone() };
+            |seen: &Seen| Seen { mode: seen.mode.map(|mode| mode & !0o277), ..seen.clone() };
         of_owner(self) != of_owner(other)
     }
 
@@ -107,6 +123,7 @@ impl Seen {
             size: metadata.is_file().then_some(metadata.len()),
             content: self.content.as_ref().map(|_| content()),
             modified: self.modified.map(|_| metadata.mtime()),
+            write: self.write,
         }
     }
 }

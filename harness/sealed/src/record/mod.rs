@@ -9,3 +9,4 @@ pub(crate) mod compare;
 pub(crate) mod fingerprint;
 pub(crate) mod host_files;
 pub(crate) mod log;
+pub(crate) mod snapshot;

@@ -79,6 +79,8 @@ pub(crate) struct FileCall {
     pub(crate) path: PathBuf,
     /// Whether the call creates the file if it succeeds.
     pub(crate) creates: bool,
+    /// The file of the machine that it opens for writing, or the folder in which it makes an entry.
+    pub(crate) written: Option<PathBuf>,
     /// Whether the kernel opens another file instead.
     pub(crate) has_stand_in: bool,
 }
@@ -92,6 +94,10 @@ pub(crate) struct Files {
     pub(crate) calls: BTreeMap<Id, FileCall>,
     /// The files of the machine that were used.
     pub(crate) of_host: HostFiles,
+    /// The read-only places of the machine at which a write has failed.
+    pub(crate) read_only: BTreeSet<PathBuf>,
+    /// The places at which writes must fail, because they did in the run whose files are restored.
+    pub(crate) refused_writes: BTreeMap<PathBuf, i32>,
     /// Shared folders for temporary files from which a program has read a file of the machine.
     pub(crate) temporary_in_use: BTreeSet<&'static str>,
 }

@@ -86,15 +86,18 @@ pub(crate) enum Trouble {
 impl From<std::io::Error> for Trouble {
     fn from(error: std::io::Error) -> Trouble {
         match error.raw_os_error() {
+            // The tracer's own lack of resources is no error of the program.
+            None | Some(libc::EMFILE | libc::ENFILE | libc::ENOMEM) => {
+                Trouble::World(WorldError::Trace(error))
+            }
             Some(errno) => Trouble::Errno(errno),
-            None => Trouble::World(WorldError::Trace(error)),
         }
     }
 }
 
 impl From<nix::errno::Errno> for Trouble {
     fn from(errno: nix::errno::Errno) -> Trouble {
-        Trouble::Errno(errno as i32)
+        std::io::Error::from(errno).into()
     }
 }
 
@@ -158,22 +161,22 @@ pub(crate) struct World {
 impl World {
     /// Enters the enclosure, and starts the first program.
     pub(crate) fn new(options: WorldOptions, setup: &Setup) -> Result<World, WorldError> {
+        // The tracer holds descriptors for all nodes.
+        resources::limits::raise(u64::MAX).map_err(WorldError::Trace)?;
         setup.hosts.iter().for_each(places::set_hosts);
         let log = Log::create(&options.folder.join(places::CALLS)).map_err(WorldError::Log)?;
         let schedule = Schedule::new(options.seed, setup.processors);
         let cache = Cache::open();
+        let mut files = Files::default();
+        files.refused_writes = enclosure::restored::refused_writes();
         let details = setup.observe.as_ref().filter(|observe| observe.has_details);
         let capture = details.map(|_| Capture::create(&options.folder.join(PACKETS)));
         let capture = capture.transpose().map_err(WorldError::Log)?;
         if setup.fixed_places.is_some() {
             umask(Mode::S_IWGRP | Mode::S_IWOTH);
         }
-        let enclosure =
-            enclosure::enter(&options.folder, &setup.images, schedule.processors() as usize)?;
+        let enclosure = enclosure::enter(&options.folder, setup, schedule.processors() as usize)?;
         let fixed = setup.fixed_places.clone().unwrap_or_default();
-        let what = "show the project and the harness at their fixed paths";
-        enclosure::project::show(&fixed)
-            .map_err(|source| WorldError::Enclosure { what, source })?;
         enclosure.enter_own_proc()?;
         let network = Network::new(random(options.seed, "network"), capture);
         let relay = Relay::new(options.shows_output, &options.folder);
@@ -209,7 +212,7 @@ impl World {
             log_pipes: BTreeMap::new(),
             log_lengths: LogLengths::default(),
             waiter: Waiter::default(),
-            files: Files::default(),
+            files,
             cache,
             random_places: BTreeMap::new(),
             code: BTreeSet::new(),
@@ -242,7 +245,7 @@ impl World {
             hash: self.log.hash,
             fingerprint: Fingerprint::naming(std::mem::take(&mut self.code)),
         };
-        let read_only = self.enclosure.read_only.iter().map(|place| place.display().to_string());
+        let read_only = self.files.read_only.iter().map(|place| place.display().to_string());
         Ok(Outcome {
             ended,
             processors: self.schedule.processors(),
@@ -374,6 +377,7 @@ impl World {
 
     /// Adds the current call of a thread to the log.
     pub(crate) fn record(&mut self, id: Id, result: i64) -> Result<(), WorldError> {
+        resources::limits::check_files().map_err(|error| WorldError::Tracer(error.to_string()))?;
         let path = self.end_on_file(id, result);
         if let Some(path) = &path {
             self.log.write_path(path).map_err(WorldError::Log)?;

@@ -97,7 +97,7 @@ pub(crate) fn as_user(folder: &Path) {
     let (outcome, output) = shell(folder, "read-only", script);
     assert!(output.ends_with("Read-only file system\nold\n"), "{output}");
     let beside = folder.join("host/beside").display().to_string();
-    assert!(outcome.read_only.contains(&beside), "{:?}", outcome.read_only);
+    assert_eq!(outcome.read_only, [beside]);
 }
 
 fn leftovers_change_nothing(folder: &Path) {

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::ShardRecord;
 use crate::campaign::file_tree::{copy_file, create_folder, entries, is_below};
 use crate::campaign::folder::RUNS;
+use crate::run::sealed_world::kept_files;
 
 /// A copy of [`Merged`] in a merged night, which is quicker to read than its record.
 pub(crate) const MERGED: &str = "merged.json";
@@ -64,7 +65,11 @@ fn link_tree(from: &Path, to: &Path) -> anyhow::Result<()> {
     let place =
         |path: &Path| path.strip_prefix(from).map(|name| to.join(name)).context("find a file");
     for file in entries(from, fs::FileType::is_file)? {
-        fs::hard_link(&file, place(&file)?).or_else(|_| copy_file(&file, from, to))?;
+        if kept_files::is_content(&file) {
+            kept_files::store(&file, &place(&file)?, to)?;
+        } else {
+            fs::hard_link(&file, place(&file)?).or_else(|_| copy_file(&file, from, to))?;
+        }
     }
     entries(from, fs::FileType::is_dir)?
         .iter()

@@ -4,7 +4,7 @@
 //! seed. The timing of threads, kernel and clock is not an input: two runs with the same inputs
 //! differ in timing, and may differ in their verdict.
 //!
-//! In a sealed world timing is an input too, so the new run must be the same, byte for byte.
+//! In a sealed world timing is an input too, so the new history must be the same, byte for byte.
 
 mod differences;
 
@@ -118,7 +118,8 @@ pub(crate) fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> any
             let repetition = repetition::compare(&spec.run, folder)?;
             show(&format!("{}\n", repetition.lines.join("\n")));
             tally.extend(
-                (!repetition.is_exact && maker == Maker::This).then_some(Exit::HarnessFailure),
+                (!repetition.has_same_history && maker == Maker::This)
+                    .then_some(Exit::HarnessFailure),
             );
         }
     }

@@ -283,7 +283,7 @@ pub(crate) fn shrink(
         result.failed,
         result.runs
     );
-    scenario.write(&path)?;
+    scenario.write(&crate::run::sealed_world::kept_files::path_on_machine(&path))?;
     if let Some(Broken::Failed(error)) = judge.broken.take() {
         return Err(error).context("make a run");
     }

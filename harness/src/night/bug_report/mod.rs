@@ -371,7 +371,7 @@ impl BugReport<'_> {
             None => "It is not shrunk. ",
         };
         text += if self.shown.is_sealed() {
-            "It runs in a deterministic simulation, and repeats exactly with the same programs on the same kind of machine. Elsewhere, add --runs 20."
+            "It runs in a deterministic simulation, and repeats exactly with the same programs on the same kind of machine. Elsewhere, `replay` the folder of its run, which keeps these programs, or add --runs 20."
         } else {
             "Its timing varies, so add --runs 20."
         };

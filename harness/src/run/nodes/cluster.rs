@@ -294,7 +294,7 @@ impl Cluster {
         self.nodes.iter().map(|&node| (node, process.state(node))).collect()
     }
 
-    /// What the processes of each node use now.
+    /// The resources that the processes of each node use now.
     pub(in crate::run) fn resources(&self) -> BTreeMap<NodeId, resources::Used> {
         self.platform.process().resources()
     }

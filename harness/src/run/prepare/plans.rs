@@ -5,6 +5,7 @@ use std::time::Duration;
 use nemesis::fault::{ClusterShape, FaultKind, fault_kind};
 use nemesis::faults::trigger;
 use nemesis::plan::{MARGIN, PlanOptions, PlannedFault, Program, paced, plan};
+use nemesis::spec::FaultSpec;
 use systems::seed::stream;
 
 use crate::run::spec::Ending;
@@ -73,6 +74,37 @@ pub(super) fn allows_pace(spec: &RunSpec) -> bool {
 pub(super) fn default_interval(spec: &RunSpec) -> Duration {
     let interval = INTERVAL.min(spec.time_limit.saturating_sub(MARGIN));
     if interval < INTERVAL_MIN { Duration::ZERO } else { interval }
+}
+
+/// Gives the drawn faults of each kind the variants that `--faults` names for that kind, in turn.
+pub(super) fn with_named_variants(
+    plan: Vec<PlannedFault>,
+    spec: &RunSpec,
+    seed: u64,
+) -> Result<Vec<PlannedFault>, BadUsage> {
+    let named = nemesis::fault::split_faults(&spec.faults);
+    if named.iter().all(|(_, variant)| variant.is_none()) {
+        return Ok(plan);
+    }
+    let cluster = ClusterShape { nodes: spec.nodes, keep_quorum: spec.keep_quorum };
+    let mut steps = scenario::steps(&plan);
+    for kind in named.iter().flat_map(|(name, _)| fault_kind(name)) {
+        let variants =
+            named.iter().filter(|(name, _)| *name == kind.name).map(|(_, variant)| variant);
+        for variant in variants.clone().flatten() {
+            let fault = FaultSpec::parse(kind, Some(variant)).and_then(|it| it.fault(cluster, 0));
+            fault.map_err(|reason| {
+                BadUsage(format!("--faults {} {variant}: {reason}", kind.name))
+            })?;
+        }
+        for (step, variant) in
+            steps.iter_mut().filter(|step| step.fault == kind.name).zip(variants.cycle())
+        {
+            step.variant = variant.clone().or(step.variant.take());
+        }
+    }
+    let first = steps.iter().position(|step| !step.names_same()).unwrap_or(0);
+    written_plan(&steps[first..], spec, seed)
 }
 
 /// Draws the faults of a run.

@@ -15,7 +15,8 @@ use workloads::workload::Workload;
 
 use super::operation_limits::Limits;
 use super::plans::{
-    allows_pace, check_first_step, default_interval, drawn_plan, plan_options, written_plan,
+    allows_pace, check_first_step, default_interval, drawn_plan, plan_options, with_named_variants,
+    written_plan,
 };
 use super::services::{self, fit_to_own_load};
 use super::subject::Subject;
@@ -164,7 +165,7 @@ impl ResolvedRun {
         spec.paced |= scenario.is_none() && !faults.is_empty() && allows_pace(&spec);
         let plan = match scenario {
             Some(scenario) => written_plan(&scenario.steps, &spec, seed)?,
-            None => drawn_plan(&faults, &spec, seed)?,
+            None => with_named_variants(drawn_plan(&faults, &spec, seed)?, &spec, seed)?,
         };
         Ok(ResolvedRun {
             spec,

@@ -8,11 +8,13 @@ use platform::capability::Capability;
 use platform::external::External;
 use platform::hosts::Hosts;
 use platform::loopback::Loopback;
-use platform::namespaces::{EnterOptions, Namespaces, UserNamespace, enter};
+use platform::namespaces::enter::enter_keeping;
+use platform::namespaces::{EnterOptions, Entered, Namespaces, UserNamespace};
 use platform::{Capabilities, Chosen, output};
 use record::program;
 use report::exit_code::Tally;
 
+use super::inherited;
 use crate::run::World;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::sealed_world;
@@ -41,18 +43,20 @@ pub(crate) fn run_inside(options: ResolvedRun) -> anyhow::Result<Tally> {
 /// Chooses the platform of a run in the real world, and enters its namespaces.
 pub(crate) fn enter_platform(options: &ResolvedRun) -> anyhow::Result<ChosenPlatform> {
     let description = options.description();
+    resources::limits::raise(resources::limits::FILES)?;
     if let Some(external) = &description.external {
         let platform = Arc::new(External::new(external.addresses.clone()));
         let why = "external: the nodes are not run by the harness".to_owned();
         return Ok(ChosenPlatform { platform, why, namespaces: None });
     }
+    inherited::remove_proxies();
     let capabilities = platform::probe()?;
     let chosen = platform::choose(options.spec.platform, options.spec.fabric, &capabilities)?;
     let sets_clocks = options.needs(Requirement::Clock)
         && is_there(Capability::Clocks, "clock faults", &capabilities);
     Ok(match chosen {
         Chosen::Namespaces { fabric, why } => {
-            let entered = enter(&EnterOptions { user_namespace: UserNamespace::WhenNeeded })?;
+            let entered = enter_namespaces(&options.spec)?;
             let mut platform = Namespaces::with_hosts(
                 description.hosts().unwrap_or(&Hosts::usual(options.spec.nodes)),
                 fabric,
@@ -71,13 +75,30 @@ pub(crate) fn enter_platform(options: &ResolvedRun) -> anyhow::Result<ChosenPlat
             )
         }
         Chosen::Loopback { why } => {
+            // Disks need mounts of their own, but no network.
+            let has_mounts = options.has_disks()
+                && options.spec.platform == platform::PlatformChoice::Auto
+                && capabilities.missing(Capability::Mounts).is_none();
+            let namespaces = has_mounts.then(|| enter_namespaces(&options.spec)).transpose()?;
             let mut platform = Loopback::new(options.spec.nodes)?;
             if sets_clocks {
                 platform.enable_clocks()?;
             }
-            ChosenPlatform { platform: Arc::new(platform), why, namespaces: None }
+            ChosenPlatform { platform: Arc::new(platform), why, namespaces }
         }
     })
+}
+
+fn enter_namespaces(spec: &crate::run::RunSpec) -> anyhow::Result<Entered> {
+    // Only a folder that exists can stay reachable. The run reports a folder that cannot be made.
+    let _ = std::fs::create_dir_all(&spec.out);
+    let mut paths = vec![spec.out.clone(), ".".into(), std::env::temp_dir()];
+    paths.extend(
+        std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default())
+            .chain(images::cache_folder()),
+    );
+    let options = EnterOptions { user_namespace: UserNamespace::WhenNeeded };
+    Ok(enter_keeping(&options, &inherited::needed_paths(spec, paths))?)
 }
 
 /// Whether the machine has a capability. Prints a warning if faults of the run need it and it is

@@ -40,6 +40,14 @@ pub(crate) fn pin(info: &RunInfo) {
     of_run(info).for_each(|(source, digest)| images::pin(source, digest));
 }
 
+/// Unpacks the wanted images of a run into the cache.
+pub(crate) fn load(info: &RunInfo, is_wanted: impl Fn(&str) -> bool) -> anyhow::Result<()> {
+    for (source, _) in of_run(info).filter(|(source, _)| is_wanted(source)) {
+        images::load(&Source::new(source, &std::env::current_dir()?))?;
+    }
+    Ok(())
+}
+
 fn harness_of(info: &RunInfo) -> Option<HarnessImage> {
     let is_sealed = info.world == World::Sealed.to_string();
     HarnessImage::deserialize(&info.host[HARNESS]).ok().filter(|_| is_sealed)
@@ -58,7 +66,7 @@ pub(crate) fn enter_harness(
     given: Option<&str>,
 ) -> Result<(), BadUsage> {
     let Some(recorded) = harness_of(info) else {
-        if given.is_some() {
+        if given.is_some_and(|given| given != "none") {
             output::note(
                 "warning: --harness-image has no effect: this is no sealed run from a known image",
             );
@@ -93,9 +101,7 @@ fn command_in(
         image.source()
     );
     // The image of the harness may lack the programs that export those of the nodes.
-    for (source, _) in of_run(info).filter(|(source, _)| image.find(source.as_ref()).is_none()) {
-        images::load(&Source::new(source, &here))?;
-    }
+    load(info, |source| image.find(source.as_ref()).is_none())?;
     let folder = run.canonicalize()?;
     let mut container = Container::new(&image, Some(&recorded.user))?;
     container.allows_namespaces = true;

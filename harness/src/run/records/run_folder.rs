@@ -3,6 +3,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+/// The file that marks the folder of a night, with the time at which the folder was created.
+pub(crate) const CREATED: &str = "created.json";
+
 /// The folder of a run cannot be created.
 #[derive(Debug, thiserror::Error)]
 #[error("create {}: {source}\nhint: --out must name a folder that can be written to", path.display())]

@@ -10,10 +10,11 @@
 
 mod device;
 mod inside;
+pub(crate) mod kept_files;
 pub(crate) mod near;
 mod observation;
 mod outside;
-mod places;
+pub(crate) mod places;
 mod platform;
 mod refusals;
 pub(crate) mod repetition;

@@ -76,6 +76,11 @@ pub(crate) fn run(options: &ResolvedRun) -> anyhow::Result<Option<Finished>> {
         if has_failed && let Err(error) = data.keep() {
             output::note(&format!("warning: the data of the nodes is not kept: {error}"));
         }
+        if has_failed && let Err(error) = super::kept_files::keep(&folder, run_folder.root()) {
+            output::note(&format!(
+                "warning: the files that the run has read are not kept: {error:#}"
+            ));
+        }
         return Ok(Some(run::publish(&options, judged, &run_folder)));
     }
 }
@@ -139,17 +144,21 @@ fn trace(
         search_path::needed(&options.description().program_names(), &path)
     });
     let spec = &options.spec;
+    let fixed =
+        (!options.spec.earlier_release).then(|| places::of(options.spec.adapter.as_deref()));
+    let places = fixed.clone().unwrap_or_default();
     let given = [&spec.adapter, &spec.programs, &spec.upgrade_to].into_iter().flatten();
-    refusals::check_visible(given.map(AsRef::as_ref).chain(folders.split(':').map(Path::new)))?;
+    refusals::check_visible(
+        given.map(AsRef::as_ref).chain(folders.split(':').map(Path::new)),
+        &places,
+    )?;
     let options =
         &ResolvedRun { spec: options.spec.clone().search_path(&folders), ..options.clone() };
     let notes = NOTES.map(str::to_owned).to_vec();
     let (run_folder, mut info) = run::begin(options, "platform sealed: --world sealed", notes)?;
     ProgressPrinter::new(options.is_silent(), options.spec.time_limit).header(&info);
     let folder = run_folder.path();
-    let fixed =
-        (!options.spec.earlier_release).then(|| places::of(options.spec.adapter.as_deref()));
-    let places = fixed.clone().unwrap_or_default();
+
     let mut world = world_options(options, &folder, &places, &folders)?;
     if let Some(command) = command {
         world.arguments.splice(1.., command.iter().map(OsString::from));
@@ -275,6 +284,8 @@ fn setup(options: &ResolvedRun, places: Option<FixedPlaces>) -> anyhow::Result<S
     setup.observe = options.spec.observe.as_ref().map(Observation::read).transpose()?;
     setup.reports_spins = true;
     setup.fixed_places = places;
+    let folders = options.spec.search_path.iter().flat_map(std::env::split_paths).collect();
+    setup.needed = run::process::inherited::needed_paths(&options.spec, folders);
     let description = options.description();
     setup.hosts = description.hosts().cloned();
     if description.has_services() {

@@ -11,11 +11,11 @@ use crate::scenario::Options;
 const LIBRARY_FOLDERS: [&str; 2] = ["/lib", "/usr/"];
 
 /// The places of a run with this description, which may be built in.
-pub(super) fn of(description: Option<&Path>) -> FixedPlaces {
+pub(crate) fn of(description: Option<&Path>) -> FixedPlaces {
     let mut places = FixedPlaces::default();
     places.project = description.and_then(project);
     places.program =
-        Some(own_binary()).filter(|path| sealed::is_of_host(path) && !has_own_libraries());
+        Some(own_binary()).filter(|path| !path.starts_with("/proc") && !has_own_libraries());
     places
 }
 
@@ -38,12 +38,14 @@ fn levels_up(text: &str) -> usize {
 
 /// Whether this program has libraries that it may find relative to its own path.
 fn has_own_libraries() -> bool {
+    libraries().iter().any(|file| !LIBRARY_FOLDERS.iter().any(|folder| file.starts_with(folder)))
+}
+
+/// The paths of the libraries that this program has loaded.
+pub(super) fn libraries() -> Vec<String> {
     let maps = std::fs::read_to_string("/proc/self/maps").unwrap_or_default();
-    let mut files = maps.lines().filter_map(|line| Some(&line[line.find('/')?..]));
-    files.any(|file| {
-        (file.ends_with(".so") || file.contains(".so."))
-            && !LIBRARY_FOLDERS.iter().any(|folder| file.starts_with(folder))
-    })
+    let files = maps.lines().filter_map(|line| Some(&line[line.find('/')?..]));
+    files.filter(|file| file.ends_with(".so") || file.contains(".so.")).map(str::to_owned).collect()
 }
 
 /// The path in a world for a path of the machine, which may lead through symbolic links.

@@ -22,12 +22,17 @@ pub(crate) fn check(spec: &RunSpec, description: &Adapter) -> Result<(), BadUsag
 }
 
 /// Refuses files that a run needs in a folder which the world has for itself.
-pub(super) fn check_visible<'a>(paths: impl Iterator<Item = &'a Path>) -> Result<(), BadUsage> {
-    let mut hidden =
-        paths.filter(|path| path.canonicalize().is_ok_and(|real| !sealed::is_of_host(&real)));
+pub(super) fn check_visible<'a>(
+    paths: impl Iterator<Item = &'a Path>,
+    places: &sealed::FixedPlaces,
+) -> Result<(), BadUsage> {
+    let mut hidden = paths.filter(|path| {
+        path.canonicalize()
+            .is_ok_and(|real| !sealed::is_of_host(&real) && places.inside(&real) == real)
+    });
     let Some(path) = hidden.next() else { return Ok(()) };
     Err(BadUsage(format!(
-        "--world sealed cannot see {}: it has its own /mnt and /dev\nhint: move it, or --world real",
+        "--world sealed cannot see {}: it has its own files there\nhint: move it into the folder of the description",
         path.display()
     )))
 }

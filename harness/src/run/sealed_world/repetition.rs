@@ -12,8 +12,9 @@ use serde::{Deserialize, Serialize};
 use super::outside::WORLD;
 use super::places;
 
+const HISTORY: &str = "history.jsonl";
 /// The files that a seed repeats.
-const REPEATED: [&str; 3] = ["history.jsonl", "schedule.jsonl", "facts.json"];
+const REPEATED: [&str; 3] = [HISTORY, "schedule.jsonl", "facts.json"];
 
 /// Most changed files that are named.
 const CHANGES_MAX: usize = 12;
@@ -51,6 +52,7 @@ pub(crate) enum Maker {
 pub(crate) struct Repetition {
     /// Whether everything was the same.
     pub(crate) is_exact: bool,
+    pub(crate) has_same_history: bool,
     /// One line for each thing that was compared.
     pub(crate) lines: Vec<String>,
 }
@@ -76,14 +78,20 @@ pub(crate) fn places_now(run: &Path, description: Option<&Path>) -> Option<Fixed
     read(run)?.places.map(|_| places::of(description))
 }
 
-fn read(run: &Path) -> Option<WorldFile> {
+pub(super) fn read(run: &Path) -> Option<WorldFile> {
     serde_json::from_slice(&std::fs::read(run.join(WORLD)).ok()?).ok()
 }
 
-/// Says if another build of the harness made the run. Its bytes tell, because a version number
-/// stays the same over many builds.
+/// The bytes of the program tell, because a version number stays the same over many builds.
+pub(super) fn maker(run: &Path) -> Maker {
+    let is_own =
+        ended(run).is_none_or(|ended| ended.fingerprint.includes(&own_process::own_binary()));
+    if is_own { Maker::This } else { Maker::Another }
+}
+
+/// Says if another build of the harness made the run.
 pub(crate) fn warn_of_maker(run: &Path) -> Maker {
-    if ended(run).is_none_or(|ended| ended.fingerprint.includes(&own_process::own_binary())) {
+    if maker(run) == Maker::This {
         return Maker::This;
     }
     let before = recorded_run::info(run).map(|info| info.version).unwrap_or_default();
@@ -139,9 +147,11 @@ pub(crate) fn warn_of_changes(run: &Path, description: Option<&Path>) {
 pub(crate) fn compare(before: &Path, now: &Path) -> io::Result<Repetition> {
     let mut lines = Vec::new();
     let mut is_exact = true;
+    let mut has_same_history = false;
     for name in REPEATED {
         let old = std::fs::read(before.join(name))?;
         let new = std::fs::read(now.join(name))?;
+        has_same_history |= name == HISTORY && old == new;
         lines.push(if old == new {
             format!("{name:<14} the same, byte for byte: {} bytes", words::count(old.len() as u64))
         } else {
@@ -167,7 +177,7 @@ pub(crate) fn compare(before: &Path, now: &Path) -> io::Result<Repetition> {
             )
         }
     });
-    Ok(Repetition { is_exact, lines })
+    Ok(Repetition { is_exact, has_same_history, lines })
 }
 
 /// A sentence about a run, with the project at the path that the user knows.

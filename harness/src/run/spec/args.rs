@@ -48,7 +48,7 @@ pub struct RunArgs {
     /// Faults, separated by commas; see `list faults`
     ///
     /// `all` picks as many kinds as fit into the run, `clock` is clock-jump,clock-drift, and `none`
-    /// injects none.
+    /// injects none. A fault may name its variant as in --step, such as `kill leader,loss 0.5%`.
     #[arg(long, default_value = "partition")]
     pub faults: String,
     /// Take faults and options from a scenario

@@ -31,6 +31,7 @@ impl ResourceWatch {
         let task = tokio::task::spawn_blocking(move || {
             let mut meters = BTreeMap::<_, DataMeter>::new();
             loop {
+                resources::limits::check_files()?;
                 let time = began.elapsed().as_nanos() as u64;
                 let mut nodes = cluster.resources();
                 for (&node, used) in &mut nodes {

@@ -89,6 +89,7 @@ enum Variant {
     NoHolds,
     NoLatency,
     NoFiveNodes,
+    NoContests,
 }
 
 impl Variant {

@@ -74,7 +74,8 @@ pub(super) fn draw(
     if cluster.shape.nodes > 3 && cluster.has("partition") && rng.random() {
         all = vec![splits(cluster, rng)];
     }
-    let contests = contests(cluster, rng).filter(|_| rng.random_ratio(1, 3));
+    let contests =
+        contests(cluster, rng).filter(|_| rng.random_ratio(1, 3) && has(Technique::Contests));
     if contests.is_some() {
         all = Vec::from_iter(
             restarts(cluster, rng).filter(|_| has(Technique::Restarts) && rng.random()),

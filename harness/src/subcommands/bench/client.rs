@@ -92,13 +92,11 @@ impl LoadClient for EtcdClient {
             address,
             reason: platform::output::chain(&error),
         };
-        let channel = Endpoint::from_shared(format!("http://{address}"))
+        let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(failed)?
             .connect_timeout(CONNECT_TIMEOUT)
-            .tcp_nodelay(true)
-            .connect()
-            .await
-            .map_err(failed)?;
+            .tcp_nodelay(true);
+        let channel = proto::client::connect(&endpoint).await.map_err(failed)?;
         let client = || EtcdClient(wire::kv_client::KvClient::new(channel.clone()));
         Ok((0..clients).map(|_| client()).collect())
     }

@@ -200,26 +200,18 @@ mod tests {
 
     const DOCUMENT: &str = include_str!("../../../../docs/reference/systems.md");
 
-    /// The row as it is written in the documentation.
-    fn line(row: &Row) -> String {
-        let (expected, source) = match (row.expected, row.origin) {
-            (Expected::Invalid, Some(origin)) => (
-                format!("invalid ({})", row.check),
-                format!("[{}]({})", origin.words(), row.source),
-            ),
-            _ => ("valid".to_owned(), String::new()),
-        };
-        let what = &row.what;
-        let rate = &row.rate;
-        format!("| `{}` | {what} | {expected} | {source} | {rate} |", row.name)
+    /// An anomaly as it is written in the documentation, which leaves out the controls.
+    fn line(row: &Row) -> Option<String> {
+        let (Expected::Invalid, Some(origin)) = (row.expected, row.origin) else { return None };
+        Some(format!("| `{}` | `{}` | [{}]({}) |", row.name, row.check, origin.words(), row.source))
     }
 
     #[test]
-    fn the_document_has_every_row() {
+    fn the_document_has_every_anomaly() {
         let missing: Vec<String> = rows()
             .unwrap()
             .iter()
-            .map(line)
+            .filter_map(line)
             .filter(|line| !DOCUMENT.lines().any(|documented| documented == line))
             .collect();
         assert!(missing.is_empty(), "docs/reference/systems.md lacks\n{}", missing.join("\n"));

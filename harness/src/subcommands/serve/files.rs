@@ -40,7 +40,7 @@ pub(super) fn find(root: &Path, path: &str) -> Result<Found, NotServed> {
                 let name = entry.file_name().to_string_lossy().into_owned();
                 if entry.path().is_dir() { format!("{name}/") } else { name }
             })
-            .filter(|name| !name.starts_with('.'))
+            .filter(|name| is_public(name.trim_end_matches('/')))
             .collect();
         names.sort();
         return Ok(Found::Folder(names));
@@ -56,11 +56,16 @@ pub(super) fn find(root: &Path, path: &str) -> Result<Found, NotServed> {
     Ok(Found::File(real, content))
 }
 
+/// Other users of this machine can reach the server, and the files that a run has read may be private.
+fn is_public(name: &str) -> bool {
+    !name.starts_with('.') && name != crate::run::sealed_world::kept_files::FOLDER
+}
+
 /// The canonical path, if it is below `root`.
 pub(super) fn resolve(root: &Path, path: &str) -> Result<PathBuf, NotServed> {
     let relative = Path::new(path.trim_matches('/'));
     let is_plain = |part: Component<'_>| match part {
-        Component::Normal(name) => !name.to_string_lossy().starts_with('.'),
+        Component::Normal(name) => is_public(&name.to_string_lossy()),
         Component::Prefix(_) | Component::RootDir | Component::CurDir | Component::ParentDir => {
             false
         }

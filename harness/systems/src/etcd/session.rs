@@ -34,7 +34,7 @@ impl Session {
             endpoint = endpoint.tls_config(tls.clone()).map_err(failed)?;
         }
         let endpoint = endpoint.tcp_nodelay(true).initial_stream_window_size(STREAM_WINDOW);
-        let channel = endpoint.connect().await.map_err(failed)?;
+        let channel = proto::client::connect(&endpoint).await.map_err(failed)?;
         let mut session = Session { channel, token: None };
         if let Some(name) = access.user() {
             let password = access.password().unwrap_or_default().to_owned();

@@ -185,7 +185,7 @@ async fn ask_and_never_read(node: SocketAddr) {
         // The connection must stay open on this side too.
         let frames = futures_util::StreamExt::chain(frames, futures_util::stream::pending());
         if let Ok(way) = Endpoint::from_shared(format!("http://{node}"))
-            && let Ok(channel) = way.connect().await
+            && let Ok(channel) = proto::client::connect(&way).await
             && let Ok(_unread) = KvClient::new(channel).pipeline(frames).await
         {
             return std::future::pending().await;

@@ -31,7 +31,7 @@ pub(super) fn set_checksums(socket: &UdpSocket, checksums: Checksums) -> Result<
     // SAFETY: an interface request is plain data.
     let mut request: libc::ifreq = unsafe { std::mem::zeroed() };
     for (to, &from) in request.ifr_name.iter_mut().zip(NODE_INTERFACE_NAME.as_bytes()) {
-        *to = from.cast_signed();
+        *to = libc::c_char::from_ne_bytes([from]);
     }
     request.ifr_ifru.ifru_data = (&raw mut value).cast();
     // SAFETY: the request and the value that it points to outlive the call.

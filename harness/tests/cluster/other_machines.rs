@@ -1,0 +1,136 @@
+//! Runs on machines with other files, limits, variables, mounts and kernels.
+
+use std::path::Path;
+
+use test_runner::Requirement::{Fuse, Namespaces, OrdinaryUser, Python, SealedWorld};
+use test_runner::Test;
+
+use crate::binary::TestFolder;
+
+pub(crate) fn tests() -> Vec<Test> {
+    let scripts = [
+        ("a_failure_keeps_its_files", KEPT_FILES),
+        ("a_night_keeps_each_file_once", NIGHT),
+        ("the_shell_changes_no_verdict", SHELL),
+        ("a_project_may_lie_anywhere", FOLDERS),
+        ("a_kernel_keeps_the_faults_that_it_can_make", KERNELS),
+    ];
+    let test = |(name, script)| {
+        let needs = &[OrdinaryUser, Namespaces, Fuse, SealedWorld, Python];
+        Test::new(&format!("other_machines::{name}"), needs, move || run(script))
+    };
+    scripts.map(test).into()
+}
+
+/// `expect CODE ARGUMENT...` runs the harness, and `said TEXT` looks at its output.
+const PRELUDE: &str = r#"
+set -eEx
+trap 'cat "$top/said" >&2' ERR
+expect() { local code=0; "$harness" "${@:2}" >"$top/said" 2>&1 || code=$?; test $code = $1; }
+said() { grep -q -- "$1" "$top/said"; }
+export top=$PWD tiny='--adapter adapter.toml --nodes 2 --keys 1 --rate 20 --seed 1 --faults none --time-limit 2s'
+export -f expect said
+mkdir -p a/project; cd a/project
+expect 0 init --language python
+"#;
+
+const KEPT_FILES: &str = r#"
+mkdir ../lib; touch ../lib/neighbour.py; chmod a-w ../lib
+sed -i '1i import os, sys; sys.path.append(os.path.abspath(__file__ + "/.." * 2 + "/lib")); import neighbour' store.py
+expect 1 $tiny --world sealed --time-limit 5s --step '1s for 3s: partition n2'
+sed -i '/# BUG/,+1d' store.py
+echo 'raise SystemExit(1)' >json.py
+ulimit -Sn 500 -Ss 4096
+expect 1 replay results/latest; said 'system calls   the same'
+rm json.py
+expect 0 replay results/latest --adapter adapter.toml
+
+cp -r results/latest/ $top/copy; cd $top; chmod u+w a/lib; rm -r a
+expect 1 replay copy; said 'system calls   the same'
+expect 0 shrink copy --output small.toml --runs 1 --tries 1
+grep partition small.toml
+test ! -e a
+
+truncate -s 0 $(grep -l '# BUG' copy/world-files/*)
+expect 254 replay copy; said 'store.py is missing or damaged'
+"#;
+
+const NIGHT: &str = r#"
+cat >two.toml <<END
+reruns = 0
+options = { adapter = "adapter.toml", world = "sealed", nodes = 2, keys = 1, time-limit = "5s", step = "1s for 3s: partition n2" }
+matrix = [{ workloads = ["register"], faults = ["none"], options = [{ rate = 20 }, { rate = 21 }] }]
+END
+for shard in 1 2; do
+    expect 1 suite two.toml --seed 1 --explain-budget 0s --shard $shard/2 --out shard-$shard
+done
+expect 1 merge shard-1 shard-2
+copies() { grep -rl 'BUG: may be stale' "$@"; }
+test $(copies results/two/*/runs | wc -l) -ge 2
+test $(copies results | xargs stat -c %i | sort -u | wc -l) = 1
+expect 0 site
+test -z "$(copies site)"
+"#;
+
+const SHELL: &str = r#"
+cat - store.py >pooled.py <<END
+import os, socket, sys
+assert "Https_Proxy" not in os.environ
+print(os.environ.get("OWN"), flush=True)
+listener = socket.create_server((sys.argv[1].split(":")[0], 7100))
+pool = [(socket.create_connection(listener.getsockname()), listener.accept()) for _ in range(100)]
+END
+mv pooled.py store.py
+export Https_Proxy=http://127.0.0.1:9 OWN=arrived
+ulimit -Sn 150
+expect 0 $tiny --world sealed
+expect 0 $tiny
+grep arrived results/latest/nodes/n1/log
+ulimit -n 300
+expect 255 $tiny --world sealed; said 'more than 300 open files'
+"#;
+
+const FOLDERS: &str = r#"
+unshare --user --map-root-user --mount bash -exc '
+mount -t tmpfs none /mnt; mount -t tmpfs none /run
+for folder in /mnt/c/project /mnt/home/me /mnt /run/media/drive; do
+    mkdir -p $folder; cp $top/a/project/*.* $folder; cd $folder
+    expect 0 $tiny --world sealed
+    cmp results/latest/history.jsonl /mnt/c/project/results/latest/history.jsonl
+done
+expect 0 $tiny --out real
+test -s real/latest/report.html'
+"#;
+
+/// The library turns the `LACKING` families of nftables into a family that no kernel has.
+const KERNELS: &str = r#"
+cc -shared -fPIC -o kernel.so -x c - <<END
+#include <linux/netlink.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+ssize_t send(int fd, const void *data, size_t size, int flags) {
+    struct sockaddr own = {0};
+    socklen_t length = sizeof own;
+    getsockname(fd, &own, &length);
+    int left = own.sa_family == AF_NETLINK ? size : 0;
+    for (struct nlmsghdr *message = (void *)data; NLMSG_OK(message, left); message = NLMSG_NEXT(message, left)) {
+        char *family = NLMSG_DATA(message);
+        if (message->nlmsg_type >> 8 == 10 && strchr(getenv("LACKING"), '0' + *family)) *family = 6;
+    }
+    return sendto(fd, data, size, flags, 0, 0);
+}
+END
+mkdir bin; ln -s /bin/false bin/iptables
+export LD_PRELOAD=$PWD/kernel.so PATH=$PWD/bin:$PATH
+faults=(--nodes 3 --rate 30 --faults none --time-limit 10s --step '1s for 2s: partition n1, incoming' --step '7s for 1s: power-loss n2')
+LACKING=7 expect 0 "${faults[@]}" --step '4s for 2s: delay 50ms'
+LACKING=57 expect 0 "${faults[@]}"; said 'platform loopback'
+"#;
+
+fn run(script: &str) {
+    let dir = TestFolder::new();
+    let mut shell = dir.command_of(Path::new("bash"), &["-c", &format!("{PRELUDE}{script}")]);
+    shell.env("harness", dir.command(&[]).get_program());
+    dir.start_command(shell).wait().assert_code(0);
+}
