@@ -92,7 +92,7 @@ fn an_adapter_that_moved_is_replaced() {
     }
     let run = run_scenario(&dir, STALE, 1);
     fs::rename(first, dir.path().join("second")).expect("the folder is ours");
-    dir.run(&["replay", run.path()]).assert_code(254);
+    dir.run(&["replay", run.path(), "--harness-image=none"]).assert_code(254);
 
     let moved = "--adapter=second/adapter.toml";
     let replayed = dir.run(&["replay", run.path(), moved]);
