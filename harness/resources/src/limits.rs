@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering::Relaxed};
 
-use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use nix::sys::resource::{RLIM_INFINITY, Resource, getrlimit, setrlimit};
 
 /// Enough open files for usual servers. Some programs allocate a table of this size.
 pub const FILES: u64 = 65_536;
@@ -21,6 +21,8 @@ const RAISED: [Resource; 7] = [
 ];
 /// A process counts as out of files this far below its limit, so that a check comes before the first error.
 const RESERVE: i32 = 16;
+/// The start of a node uses descriptors from 64 on.
+const FILES_MIN: i32 = 64 + RESERVE;
 
 /// This process's limit of open files; 0 before [`raise`].
 static OWN_FILES: AtomicI32 = AtomicI32::new(0);
@@ -58,13 +60,33 @@ pub fn check_files() -> io::Result<()> {
     let limit = OWN_FILES.load(Relaxed);
     // The kernel always hands out the lowest free descriptor.
     // SAFETY: the call only reads the flags of a descriptor, which may be closed.
-    if limit > RESERVE && unsafe { nix::libc::fcntl(limit - RESERVE, nix::libc::F_GETFD) } >= 0 {
+    let is_open =
+        |descriptor: i32| unsafe { nix::libc::fcntl(descriptor, nix::libc::F_GETFD) } >= 0;
+    if limit > 0 && (limit < FILES_MIN || is_open(limit - RESERVE)) {
         HAS_LACKED_FILES.store(true, Relaxed);
     }
     if HAS_LACKED_FILES.load(Relaxed) {
         let text =
             format!("the harness needs more than {limit} open files\nhint: raise `ulimit -n`");
         return Err(io::Error::other(text));
+    }
+    Ok(())
+}
+
+/// Fails if the nodes inherit a hard limit that can end or stall a correct program. Machines have none by default.
+pub fn check_hard_limits() -> io::Result<()> {
+    for (resource, what, option) in [
+        (Resource::RLIMIT_AS, "virtual memory", 'v'),
+        (Resource::RLIMIT_DATA, "memory", 'd'),
+        (Resource::RLIMIT_FSIZE, "file size", 'f'),
+        (Resource::RLIMIT_CPU, "CPU time", 't'),
+    ] {
+        if getrlimit(resource)?.1 != RLIM_INFINITY {
+            return Err(io::Error::other(format!(
+                "nodes failed under this shell's hard limit on {what}, which may be the cause\n\
+                 hint: run without `ulimit -{option}`, or set the limit in the nodes' command"
+            )));
+        }
     }
     Ok(())
 }

@@ -70,10 +70,11 @@ impl RerunOptions {
         let _ = recorded_images::load(&info, |_| true);
         let description = unchanged(run).ok().and_then(|spec| spec.adapter.clone());
         kept_files::restore(run, description.as_deref()).map_err(|error| {
-let folder = run.join(kept_files::FOLDER);
-let text = format!("restore {}: {error:#}\nhint: without that folder, the files of this machine are used", folder.display());
-crate::usage::BadUsage(text).into()
-})
+            let folder = run.join(kept_files::FOLDER);
+            let hint = "hint: without that folder, the files of this machine are used";
+            let text = format!("restore {}: {error:#}\n{hint}", folder.display());
+            crate::usage::BadUsage(text).into()
+        })
     }
 
     pub(crate) fn open(&self, run: &Path) -> anyhow::Result<Rerun> {

@@ -240,10 +240,11 @@ pub(crate) async fn operate(
     };
     process::overtime::end();
     if let Err(error) = started {
-        let files = resources::limits::check_files();
+        let limits =
+            resources::limits::check_files().and_then(|()| resources::limits::check_hard_limits());
         release(options, &system, &cluster).await;
         cluster.stop();
-        files?;
+        limits.map_err(|limit| std::io::Error::other(format!("{limit}\n{error}")))?;
         failures::write_of_nodes(&run_folder.path(), cluster.start_failure(&error).as_slice())?;
         return Err(error.into());
     }
@@ -275,8 +276,13 @@ pub(crate) async fn operate(
     recorded.facts.harness_failures.extend(system.flush_assertions().err());
     recorded.facts.node_findings.extend(crate::failure::sentences(&crashes));
     recorded.node_failures.extend(crashes);
-    if let Err(error) = resources::limits::check_files() {
-        // The disks of the nodes may have passed that error on.
+    let is_down = recorded.facts.final_heal.is_some() && recorded.facts.recovery.is_none();
+    let mut limits = resources::limits::check_files();
+    if is_down || !recorded.node_failures.is_empty() {
+        limits = limits.and_then(|()| resources::limits::check_hard_limits());
+    }
+    if let Err(error) = limits {
+        // A lack of files in the harness reaches the nodes through their disks.
         recorded.node_failures.clear();
         recorded.facts.node_findings.clear();
         recorded.facts.harness_failures.insert(0, error.to_string());

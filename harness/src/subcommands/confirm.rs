@@ -18,6 +18,7 @@ use crate::findings::confirmation::{ASSUMED_ONE_IN, Confirmation};
 use crate::findings::kept_test::{self, KeptTest};
 use crate::findings::oracle::{Answer, Oracle};
 use crate::findings::seeds::{Seeds, is_measured};
+use crate::run::prepare::moved;
 use crate::run::prepare::subject::Subject;
 use crate::run::process::relative_paths;
 use crate::search::confirm::{Confirmed, Question, confirm};
@@ -53,8 +54,9 @@ pub(crate) struct ConfirmArgs {
 
 /// Must be called while the process has one thread.
 pub(crate) fn run(args: &ConfirmArgs) -> anyhow::Result<Tally> {
-    let description = args.adapter.clone().or_else(|| kept_test::description_of(&args.finding));
-    let file = args.accepted.or_beside(description.as_deref());
+    let recorded = kept_test::description_of(&args.finding);
+    let chosen = args.adapter.clone().or_else(|| description_here(recorded.as_deref()?, &args.out));
+    let file = args.accepted.or_beside(chosen.as_deref().or(recorded.as_deref()));
     let accepted = file.read()?;
     let test = KeptTest::find(&args.finding, &accepted, &file)?;
     if args.measure
@@ -64,7 +66,7 @@ pub(crate) fn run(args: &ConfirmArgs) -> anyhow::Result<Tally> {
             "--measure needs the file of a finding, as `hunt` and `shrink` write it".to_owned()
         ));
     }
-    let spec = test.spec(args.adapter.as_deref())?;
+    let spec = test.spec(chosen.as_deref())?;
     spec.adapter
         .iter()
         .for_each(|description| output::note(&format!("testing {}", description.display())));
@@ -122,6 +124,14 @@ pub(crate) fn run(args: &ConfirmArgs) -> anyhow::Result<Tally> {
         tally.stop();
     }
     Ok(end(&summary(&test.finding.title, &confirmed), tally))
+}
+
+/// The description in the user's checkout, if the finding names another checkout of the same system.
+fn description_here(recorded: &Path, out: &Path) -> Option<PathBuf> {
+    let here = moved::in_this_checkout(recorded)?;
+    let name =
+        |file: &Path| Some(Subject::from_file(file, out).ok()?.description.name().to_owned());
+    name(recorded).zip(name(&here)).is_none_or(|(before, now)| before == now).then_some(here)
 }
 
 /// Writes the rate of a finding into its file. A measurement confirms no fix.

@@ -10,6 +10,7 @@ use crate::binary::TestFolder;
 pub(crate) fn tests() -> Vec<Test> {
     let scripts = [
         ("a_failure_keeps_its_files", KEPT_FILES),
+        ("a_replay_has_the_same_user_and_the_files_under_all_names", INDIRECT),
         ("a_night_keeps_each_file_once", NIGHT),
         ("the_shell_changes_no_verdict", SHELL),
         ("a_project_may_lie_anywhere", FOLDERS),
@@ -44,15 +45,38 @@ ulimit -Sn 500 -Ss 4096
 expect 1 replay results/latest; said 'system calls   the same'
 rm json.py
 expect 0 replay results/latest --adapter adapter.toml
+mkdir ../clone; cp *.* ../clone; cp $(grep -l '# BUG' results/latest/world-files/*) ../clone/store.py
+(cd ../clone; expect 1 confirm ../project/results/latest --runs 1)
 
 cp -r results/latest/ $top/copy; cd $top; chmod u+w a/lib; rm -r a
 expect 1 replay copy; said 'system calls   the same'
-expect 0 shrink copy --output small.toml --runs 1 --tries 1
+expect 0 shrink copy --output small.toml --runs 1 --tries 1; said 'run it again .* replay '
 grep partition small.toml
 test ! -e a
 
 truncate -s 0 $(grep -l '# BUG' copy/world-files/*)
 expect 254 replay copy; said 'store.py is missing or damaged'
+"#;
+
+const INDIRECT: &str = r#"
+mkdir conf; for name in appended moved linked conf/behind; do echo -n "$name " >$name; done
+cat - store.py >first.py <<END
+import os, sys
+if not os.path.exists((here := os.path.dirname(__file__)) + "/new"):
+    os.system(f"""cd {here}; mv moved new; echo -n + >>appended; ln linked hard; ln -s {here}/conf {sys.argv[2]}/soft
+                  cat appended new hard {sys.argv[2]}/soft/behind; id -u""")
+END
+mv first.py store.py
+for user in 0 1234; do
+    unshare --map-user $user --map-group $user bash -c \
+        'expect 1 $tiny --world sealed --time-limit 5s --step "1s for 3s: partition n2"'
+    cp -r results/latest/ $top/$user
+done
+cd $top; rm -r a
+for user in 0 1234; do
+    expect 1 replay $user; said 'system calls   the same'
+    grep "+.*moved linked conf/behind $user" $user/replays/1/latest/nodes/n*/log | grep appended
+done
 "#;
 
 const NIGHT: &str = r#"
@@ -82,12 +106,17 @@ pool = [(socket.create_connection(listener.getsockname()), listener.accept()) fo
 END
 mv pooled.py store.py
 export Https_Proxy=http://127.0.0.1:9 OWN=arrived
-ulimit -Sn 150
+ulimit -Sn 150 -Sf 200
 expect 0 $tiny --world sealed
 expect 0 $tiny
 grep arrived results/latest/nodes/n1/log
 ulimit -n 300
 expect 255 $tiny --world sealed; said 'more than 300 open files'
+(ulimit -n 60; expect 255 $tiny; said 'more than 60 open files')
+sed -i '1i import os, threading; threading.Timer(1, lambda: os.system("truncate -s 2G large") and os._exit(1)).start()' store.py
+sed -i '/^pool/d' store.py
+ulimit -f 1000000
+expect 255 $tiny --world sealed --time-limit 3s; said 'hard limit on file size'
 "#;
 
 const FOLDERS: &str = r#"
@@ -102,8 +131,30 @@ expect 0 $tiny --out real
 test -s real/latest/report.html'
 "#;
 
-/// The library turns the `LACKING` families of nftables into a family that no kernel has.
+/// The library turns the `LACKING` families of nftables into a family that no kernel has. `old` runs a command
+/// without `PR_GET_AUXV`, which came with Linux 6.4.
 const KERNELS: &str = r#"
+cc -o old -x c - <<END
+#include <errno.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
+#include <stddef.h>
+#include <sys/prctl.h>
+#include <unistd.h>
+int main(int count, char **words) {
+    struct sock_filter rules[] = {
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, args)),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, 0x41555856, 0, 1),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | EINVAL),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
+    };
+    struct sock_fprog filter = {4, rules};
+    return prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) || prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter)
+        || execvp(words[1], words + 1);
+}
+END
+./old bash -c 'expect 0 $tiny --world sealed'
+
 cc -shared -fPIC -o kernel.so -x c - <<END
 #include <linux/netlink.h>
 #include <stdlib.h>

@@ -57,6 +57,8 @@ enum CliCommand {
 }
 
 /// Parses the process's arguments, runs what they say, and returns the exit code.
+// See `ctl::run`.
+#[inline]
 pub fn main() -> i32 {
     match Cli::try_parse() {
         Ok(Cli { command: CliCommand::Serve(args) }) => run(*args),

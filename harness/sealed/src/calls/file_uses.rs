@@ -178,6 +178,22 @@ impl World {
             let used = if matches!(effect, Effect::Executes) { Use::Content } else { Use::Status };
             self.files.of_host.note(&path, used);
         }
+        match effect {
+            Effect::Opens(flags) => {
+                self.note_behind_own_links(id, &path, flags & (O_WRONLY | O_PATH) == 0)
+            }
+            Effect::Executes => self.note_behind_own_links(id, &path, true),
+            Effect::Examines if name.1 != 0 => self.note_behind_own_links(id, &path, false),
+            // A later read under the new name would not show where the bytes came from.
+            Effect::Links(other) | Effect::Moves(other) => {
+                if let Some(other) =
+                    self.absolute(id, other).filter(|it| is_input(it) && !is_own_bytecode(it))
+                {
+                    self.files.of_host.note(&other, Use::Content);
+                }
+            }
+            _ => {}
+        }
         if matches!(effect, Effect::Opens(_) | Effect::Executes) {
             self.saw(id, path.as_os_str().as_bytes());
         }
@@ -223,7 +239,9 @@ impl World {
             Effect::Opens(flags) => self.note_opened(id, call, flags, result.cast_unsigned())?,
             Effect::Executes | Effect::Examines => {}
             Effect::Creates => {
-                self.files.create(key(&path.symlink_metadata()?), now);
+                let metadata = path.symlink_metadata()?;
+                self.files.has_own_links |= metadata.is_symlink();
+                self.files.create(key(&metadata), now);
                 self.note_entry(path, now)?;
             }
             Effect::Removes => self.note_entry(path, now)?,
@@ -273,7 +291,10 @@ impl World {
             }
         } else if flags & O_TRUNC != 0 {
             self.files.modify(file, now);
-        } else if self.files.changed(file).is_none() {
+        } else if self.files.changed(file).is_some() {
+            // It may still have bytes of the machine's file, as after an append.
+            self.files.of_host.note(path, Use::Content);
+        } else {
             self.files.of_host.note(path, Use::Content);
             let shared =
                 SHARED_TEMPORARY.iter().find(|shared| path.parent() == Some(shared.as_ref()));
@@ -387,7 +408,7 @@ impl World {
     }
 
     /// The path at which the tracer finds a file of a caller that has the root folder of its node.
-    fn find_on_machine(&self, id: Id, path: PathBuf) -> PathBuf {
+    pub(super) fn find_on_machine(&self, id: Id, path: PathBuf) -> PathBuf {
         match self.machines.get(&self.node_of(id)) {
             Some(machine) => machine.find(path),
             None => path,

@@ -14,6 +14,7 @@ mod file_status;
 mod file_uses;
 mod files;
 mod futex;
+mod host_links;
 mod host_writes;
 mod mappings;
 mod memory;

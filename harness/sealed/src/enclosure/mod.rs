@@ -76,6 +76,7 @@ pub(crate) fn enter(
             | CloneFlags::CLONE_NEWNET
             | CloneFlags::CLONE_NEWUTS
             | CloneFlags::CLONE_NEWIPC,
+        own_user(),
     )?;
     sethostname("sealed").map_err(io::Error::from).map_err(failed("set the host name"))?;
 
@@ -120,8 +121,13 @@ pub(crate) fn enter(
     Ok(Enclosure { proc, nodes: nodes.into(), host_devices, read_only, _keeper: keeper })
 }
 
-/// Gives this process mounts of its own, and these further namespaces.
-fn separate(mut flags: CloneFlags) -> Result<(), WorldError> {
+/// The ids of this process's user and group.
+pub(crate) fn own_user() -> (u32, u32) {
+    (getuid().as_raw(), getgid().as_raw())
+}
+
+/// Gives this process mounts of its own, and these further namespaces. An ordinary user gets the given ids there.
+fn separate(mut flags: CloneFlags, (user, group): (u32, u32)) -> Result<(), WorldError> {
     let failed = |what: &'static str| move |source| WorldError::Enclosure { what, source };
     let (uid, gid) = (getuid(), getgid());
     flags.set(CloneFlags::CLONE_NEWUSER, !uid.is_root());
@@ -132,8 +138,8 @@ fn separate(mut flags: CloneFlags) -> Result<(), WorldError> {
         // A process without privileges may map its own ids only.
         let map = |file: &str, text: String| fs::write(format!("/proc/self/{file}"), text);
         map("setgroups", "deny".to_owned())
-            .and_then(|()| map("uid_map", format!("{uid} {uid} 1")))
-            .and_then(|()| map("gid_map", format!("{gid} {gid} 1")))
+            .and_then(|()| map("uid_map", format!("{user} {uid} 1")))
+            .and_then(|()| map("gid_map", format!("{group} {gid} 1")))
             .map_err(failed("map the user into its namespace"))?;
     }
     mounted(None, "/", MsFlags::MS_REC | MsFlags::MS_PRIVATE).map_err(failed("separate the mounts"))

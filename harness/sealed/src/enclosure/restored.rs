@@ -31,12 +31,13 @@ pub fn restore(
     let here = std::env::current_dir()?;
     let patch =
         Patch::new(snapshot, contents, &[shared, needed, std::slice::from_ref(&here)].concat())?;
-    if !patch.changes("/".as_ref()) && !snapshot.has_writes() {
+    if !patch.changes("/".as_ref()) && !snapshot.needs_more_than_files() {
         return Ok(None);
     }
     let machine = File::open("/")?;
     let changes_shm = patch.changes(SHM.as_ref());
-    separate(CloneFlags::empty()).map_err(|error| io::Error::other(error.to_string()))?;
+    separate(CloneFlags::empty(), snapshot.user_to_show())
+        .map_err(|error| io::Error::other(error.to_string()))?;
     let mut layers = Layers::build(&["/dev", "/proc", "/sys"], patch)?;
     for folder in ["/dev", "/proc"].map(Path::new) {
         bind(folder, &layers.target(folder))?;

@@ -73,7 +73,10 @@ impl Fingerprint {
             }
         }
         let changed = self.code.iter().filter(|(path, before)| now.code.get(*path) != Some(before));
-        changes.extend(changed.map(|(path, _)| format!("{path} has changed")));
+        changes.extend(changed.map(|(path, _)| match Path::new(path).exists() {
+            true => format!("{path} has changed"),
+            false => format!("{path} is gone"),
+        }));
         changes
     }
 }

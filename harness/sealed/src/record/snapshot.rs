@@ -15,9 +15,10 @@ use serde::{Deserialize, Serialize};
 use super::cache::Cache;
 use super::fingerprint::{Fingerprint, content};
 use super::host_files::HostFiles;
+use crate::enclosure::own_user;
 
 /// Most symbolic links in a path that the kernel follows.
-const LINKS_MAX: usize = 40;
+pub(crate) const LINKS_MAX: usize = 40;
 /// The bytes of a script in which the kernel looks for its interpreter.
 const FIRST_LINE_MAX: u64 = 256;
 
@@ -29,6 +30,9 @@ pub struct Snapshot {
     pub(crate) written: BTreeSet<PathBuf>,
     /// The errno for each path at which a write failed.
     pub(crate) refused_writes: BTreeMap<PathBuf, i32>,
+    /// The ids of the user and the group that ran the world.
+    #[serde(default)]
+    user: Option<(u32, u32)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,7 +80,7 @@ impl Entry {
 impl Snapshot {
     /// Looks at the files of a world that has just ended. The folders of `project` count as listed.
     pub fn take(files: &HostFiles, code: &Fingerprint, project: Option<&Path>) -> Snapshot {
-        let mut snapshot = Snapshot::default();
+        let mut snapshot = Snapshot { user: Some(own_user()), ..Snapshot::default() };
         let cache = Cache::open();
         for path in code.code.keys() {
             snapshot.add_file(path.as_ref(), true, &cache);
@@ -106,9 +110,18 @@ impl Snapshot {
         snapshot
     }
 
-    /// Whether the world has tried to write to the machine, which may end otherwise even among the same files.
-    pub fn has_writes(&self) -> bool {
-        !self.written.is_empty() || !self.refused_writes.is_empty()
+    /// Whether a repetition may differ even among the same files: the world has tried to write to the machine,
+    /// or has run as another user.
+    pub fn needs_more_than_files(&self) -> bool {
+        !self.written.is_empty()
+            || !self.refused_writes.is_empty()
+            || self.user_to_show() != own_user()
+    }
+
+    /// The ids that a repetition sees. Root keeps its own ids, because it would lose its access to other users' files.
+    pub(crate) fn user_to_show(&self) -> (u32, u32) {
+        let own = own_user();
+        self.user.filter(|_| own.0 != 0).unwrap_or(own)
     }
 
     /// Leaves the paths for which this holds to the machine that restores the snapshot.

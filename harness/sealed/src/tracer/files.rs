@@ -94,6 +94,8 @@ pub(crate) struct Files {
     pub(crate) calls: BTreeMap<Id, FileCall>,
     /// The files of the machine that were used.
     pub(crate) of_host: HostFiles,
+    /// Whether a program has made a symbolic link.
+    pub(crate) has_own_links: bool,
     /// The read-only places of the machine at which a write has failed.
     pub(crate) read_only: BTreeSet<PathBuf>,
     /// The places at which writes must fail, because they did in the run whose files are restored.

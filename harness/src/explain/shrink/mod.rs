@@ -48,6 +48,7 @@ use crate::findings::kept_test::{self, KeptTest};
 use crate::findings::oracle::Oracle;
 use crate::run::RunSpec;
 use crate::run::process::command_line;
+use crate::run::sealed_world::kept_files;
 use crate::scenario::Rate;
 use crate::usage::{BadUsage, duration, with_defaults};
 
@@ -283,7 +284,7 @@ pub(crate) fn shrink(
         result.failed,
         result.runs
     );
-    scenario.write(&crate::run::sealed_world::kept_files::path_on_machine(&path))?;
+    scenario.write(&kept_files::path_on_machine(&path))?;
     if let Some(Broken::Failed(error)) = judge.broken.take() {
         return Err(error).context("make a run");
     }
@@ -291,9 +292,15 @@ pub(crate) fn shrink(
     if runs.is_stopped() {
         tally.stop();
     }
+    // A scenario runs with the programs of this machine.
+    let again =
+        match judge.first_failed.as_ref().or(run.as_ref()).filter(|_| kept_files::are_restored()) {
+            Some(failed) => format!("replay {}", command_line::quoted(failed.as_os_str())),
+            None => format!("--scenario {}", command_line::quoted(path.as_os_str())),
+        };
     Ok(Shrunk {
         exit_code: tally.exit_code(),
-        summary: told(&original, &smallest, searched, result, made + judge.made(), &path),
+        summary: told(&original, &smallest, searched, result, made + judge.made(), &path, again),
         scenario: path,
         run: judge.first_failed.take(),
         runs: result.runs,
@@ -318,6 +325,7 @@ fn told(
     Reproduction { runs, failed, undecided }: Reproduction,
     made: u32,
     path: &Path,
+    again: String,
 ) -> String {
     let option = |spec: &RunSpec, name: &str| {
         let given = spec.text(name).filter(|value| name != "concurrency" || value != "0");
@@ -350,12 +358,9 @@ fn told(
         "reproduction  {rate}; {} were made\n",
         counted(u64::from(made), "run")
     ));
-    let file = command_line::quoted(path.as_os_str());
+
     text.push_str(&format!("scenario      {}\n", path.display()));
-    text.push_str(&format!(
-        "run it again  {}\n",
-        command_line::with_arguments(&[format!("--scenario {file}")])
-    ));
+    text.push_str(&format!("run it again  {}\n", command_line::with_arguments(&[again])));
     text
 }
 

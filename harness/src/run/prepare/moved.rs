@@ -43,10 +43,23 @@ fn find(missing: &Path, origin: &Path) -> Option<PathBuf> {
     let here = std::env::current_dir().ok()?;
     let origin = origin.canonicalize().ok()?;
     let folders = || [here.as_path()].into_iter().chain(origin.ancestors().skip(1));
-    let names: Vec<_> = missing.iter().skip(usize::from(missing.is_absolute())).collect();
-    let mut endings = (0..names.len()).map(|first| names[first..].iter().collect::<PathBuf>());
-    endings
+    endings(missing)
         .find_map(|ending| folders().map(|folder| folder.join(&ending)).find(|path| path.is_file()))
+}
+
+/// The working directory's own copy of a file of another checkout, as in a second clone.
+pub(crate) fn in_this_checkout(file: &Path) -> Option<PathBuf> {
+    let here = std::env::current_dir().ok()?;
+    if file.is_relative() || file.canonicalize().ok()?.starts_with(&here) {
+        return None;
+    }
+    endings(file).map(|ending| here.join(ending)).find(|path| path.is_file())
+}
+
+/// For `/a/b/c` these are `a/b/c`, `b/c` and `c`.
+fn endings(path: &Path) -> impl Iterator<Item = PathBuf> {
+    (usize::from(path.is_absolute())..path.iter().count())
+        .map(|first| path.iter().skip(first).collect())
 }
 
 /// The old and the new folder of a checkout.

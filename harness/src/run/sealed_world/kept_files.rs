@@ -104,7 +104,7 @@ pub(crate) fn restore(run: &Path, description: Option<&Path>) -> anyhow::Result<
         tree => tree?,
     };
     let mut snapshot: Snapshot = serde_json::from_slice(&tree).context(TREE)?;
-    if repetition::changes(run, description).is_empty() && !snapshot.has_writes() {
+    if repetition::changes(run, description).is_empty() && !snapshot.needs_more_than_files() {
         return Ok(());
     }
     if repetition::maker(run) == Maker::Another {
@@ -126,6 +126,10 @@ pub(crate) fn restore(run: &Path, description: Option<&Path>) -> anyhow::Result<
         );
     }
     Ok(())
+}
+
+pub(crate) fn are_restored() -> bool {
+    MACHINE.get().is_some()
 }
 
 /// The path at which this process writes a file to the machine itself.

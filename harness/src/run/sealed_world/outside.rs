@@ -54,6 +54,7 @@ const OUTPUT_LINES: usize = 12;
 
 /// Makes one run in a sealed world. Must be called while the process has one thread.
 pub(crate) fn run(options: &ResolvedRun) -> anyhow::Result<Option<Finished>> {
+    resources::limits::raise(resources::limits::FILES)?;
     let mut options = options.clone();
     let mut replacements = Vec::new();
     loop {

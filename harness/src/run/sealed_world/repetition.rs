@@ -9,6 +9,7 @@ use report::{recorded_run, words};
 use sealed::{Ended, FixedPlaces, HostFiles};
 use serde::{Deserialize, Serialize};
 
+use super::kept_files;
 use super::outside::WORLD;
 use super::places;
 
@@ -134,9 +135,15 @@ pub(crate) fn warn_of_changes(run: &Path, description: Option<&Path>) {
         let others = changes.split_off(CHANGES_MAX - 1).len();
         changes.push(format!("{others} further files differ"));
     }
-    for change in changes {
-        let change = output::one_line(&change);
+    for change in &changes {
+        let change = output::one_line(change);
         output::note(&format!("warning: the run may not repeat exactly: {change}"));
+    }
+    if !changes.is_empty() && !run.join(kept_files::FOLDER).exists() {
+        output::note(&format!(
+            "hint: this run has no {}/ with its programs; only failed runs keep that folder, and a site leaves it out",
+            kept_files::FOLDER
+        ));
     }
 }
 
@@ -177,6 +184,9 @@ pub(crate) fn compare(before: &Path, now: &Path) -> io::Result<Repetition> {
             )
         }
     });
+    if !is_exact && is_of_other_user(before, now) {
+        lines.push("user           another user made the run, which programs can see".to_owned());
+    }
     Ok(Repetition { is_exact, has_same_history, lines })
 }
 

@@ -160,6 +160,8 @@ impl Answer {
 }
 
 /// Performs a command and returns the exit code. Starts its own tokio runtime.
+// Inlining moves the futures of all commands into the program, which `dev` does not optimise.
+#[inline]
 pub(super) fn run(args: CtlArgs) -> i32 {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     match runtime {
