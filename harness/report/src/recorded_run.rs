@@ -21,7 +21,7 @@ pub enum ReadRunError {
     /// There is no `run.json`.
     #[error(
         "{} is not the folder of a run: it has no run.json\n\
-         hint: such as results/latest, or results/<workload>-<faults>/<time>-<seed>", folder.display()
+         hint: such as results/latest, results/<workload>-<faults>/<time>-<seed>, or NIGHT/runs/NAME/latest", folder.display()
     )]
     NotARun {
         /// The folder.

@@ -43,10 +43,23 @@ pub fn raise(files: u64) -> io::Result<()> {
     Ok(())
 }
 
+/// The number of open files that a program of a sealed world gets on this machine.
+pub fn files_in_world() -> io::Result<u64> {
+    Ok(FILES.min(getrlimit(Resource::RLIMIT_NOFILE)?.1))
+}
+
+/// Lowers the hard limit of this process for good, if its worlds would get more open files than this.
+pub fn cap_files_in_world(files: u64) -> io::Result<()> {
+    if files < files_in_world()? {
+        setrlimit(Resource::RLIMIT_NOFILE, files, files)?;
+    }
+    Ok(())
+}
+
 /// Gives a program of a sealed world the limits that every world has, after [`raise`].
 pub fn fix() -> io::Result<()> {
     // With equal limits a program has nothing to raise, so it makes the same calls under a lower hard limit.
-    let files = FILES.min(getrlimit(Resource::RLIMIT_NOFILE)?.1);
+    let files = files_in_world()?;
     setrlimit(Resource::RLIMIT_NOFILE, files, files)?;
     for (resource, soft) in [(Resource::RLIMIT_STACK, STACK), (Resource::RLIMIT_CORE, 0)] {
         let (_, hard) = getrlimit(resource)?;

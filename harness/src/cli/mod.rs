@@ -19,6 +19,7 @@ use crate::campaign::pool::NotMade;
 #[doc(hidden)]
 pub use crate::compat::cli::*;
 use crate::run::RunSpec;
+use crate::run::prepare::moved;
 use crate::scenario;
 use crate::usage::BadUsage;
 
@@ -64,7 +65,8 @@ pub fn main() -> i32 {
     if std::env::args_os().next().is_some_and(|called| called == "server") {
         return server::cli::main();
     }
-    let arguments = match scenario::expand(std::env::args_os().collect()) {
+    let given = moved::with_own_description(std::env::args_os().collect());
+    let arguments = match scenario::expand(given) {
         Ok(arguments) => arguments,
         Err(error) => return reported(&crate::usage::bad_usage(error)),
     };

@@ -15,7 +15,7 @@ use crate::run::RunSpec;
 use crate::run::prepare::moved;
 use crate::run::prepare::subject::Subject;
 use crate::run::records::{recorded_images, recorded_variables};
-use crate::run::sealed_world::kept_files;
+use crate::run::sealed_world::{kept_files, repetition};
 
 /// Cores for each run in the real world, whose result depends on its timing.
 const CORES_OF_A_REAL_RUN: usize = 4;
@@ -61,6 +61,7 @@ impl RerunOptions {
 
     /// The same without an image of the harness.
     pub(crate) fn restore_files(&self, run: &Path) -> anyhow::Result<()> {
+        repetition::restore_file_limit(run)?;
         if self.adapter.is_some() || self.harness_image.as_deref() == Some("none") {
             return Ok(());
         }

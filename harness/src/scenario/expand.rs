@@ -18,7 +18,7 @@ pub fn expand(mut given: Vec<OsString>) -> Result<Vec<OsString>, ScenarioError> 
 }
 
 /// The value of `--scenario`, if this is the command line of a run.
-fn scenario_of(given: &[OsString]) -> Option<PathBuf> {
+pub(crate) fn scenario_of(given: &[OsString]) -> Option<PathBuf> {
     let words: Vec<String> = given.iter().map(|word| word.to_string_lossy().into_owned()).collect();
     // Other subcommands have no scenario.
     let first = words.get(1)?;

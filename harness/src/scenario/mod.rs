@@ -32,6 +32,7 @@ mod step;
 
 pub(crate) use begun::{BegunStep, time_in_steps};
 pub use expand::expand;
+pub(crate) use expand::scenario_of;
 pub use file::{Scenario, ScenarioError};
 pub(crate) use identity::{Damage, Identity, Rate, Symptom};
 pub(crate) use options::{INTERNAL, LIMIT, table_arguments};

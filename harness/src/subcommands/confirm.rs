@@ -55,7 +55,7 @@ pub(crate) struct ConfirmArgs {
 /// Must be called while the process has one thread.
 pub(crate) fn run(args: &ConfirmArgs) -> anyhow::Result<Tally> {
     let recorded = kept_test::description_of(&args.finding);
-    let chosen = args.adapter.clone().or_else(|| description_here(recorded.as_deref()?, &args.out));
+    let chosen = args.adapter.clone().or_else(|| moved::in_this_checkout(recorded.as_deref()?));
     let file = args.accepted.or_beside(chosen.as_deref().or(recorded.as_deref()));
     let accepted = file.read()?;
     let test = KeptTest::find(&args.finding, &accepted, &file)?;
@@ -124,14 +124,6 @@ pub(crate) fn run(args: &ConfirmArgs) -> anyhow::Result<Tally> {
         tally.stop();
     }
     Ok(end(&summary(&test.finding.title, &confirmed), tally))
-}
-
-/// The description in the user's checkout, if the finding names another checkout of the same system.
-fn description_here(recorded: &Path, out: &Path) -> Option<PathBuf> {
-    let here = moved::in_this_checkout(recorded)?;
-    let name =
-        |file: &Path| Some(Subject::from_file(file, out).ok()?.description.name().to_owned());
-    name(recorded).zip(name(&here)).is_none_or(|(before, now)| before == now).then_some(here)
 }
 
 /// Writes the rate of a finding into its file. A measurement confirms no fix.

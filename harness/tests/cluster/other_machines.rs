@@ -12,6 +12,9 @@ pub(crate) fn tests() -> Vec<Test> {
         ("a_failure_keeps_its_files", KEPT_FILES),
         ("a_replay_has_the_same_user_and_the_files_under_all_names", INDIRECT),
         ("a_night_keeps_each_file_once", NIGHT),
+        ("a_replay_has_the_same_limit_of_files", FILE_LIMIT),
+        ("a_finding_is_tested_in_the_users_checkout", CHECKOUTS),
+        ("a_lack_of_threads_or_space_hides_no_verdict", SCARCE),
         ("the_shell_changes_no_verdict", SHELL),
         ("a_project_may_lie_anywhere", FOLDERS),
         ("a_kernel_keeps_the_faults_that_it_can_make", KERNELS),
@@ -77,6 +80,43 @@ for user in 0 1234; do
     expect 1 replay $user; said 'system calls   the same'
     grep "+.*moved linked conf/behind $user" $user/replays/1/latest/nodes/n*/log | grep appended
 done
+"#;
+
+const FILE_LIMIT: &str = r#"
+sed -i '1i import resource; print(resource.getrlimit(resource.RLIMIT_NOFILE), flush=True)' store.py
+(ulimit -n 900; expect 0 $tiny --world sealed)
+expect 0 replay results/latest; said 'system calls   the same'
+grep -F '(900, 900)' results/latest/replays/1/latest/nodes/n1/log
+ulimit -n 800
+"$harness" replay results/latest >$top/said 2>&1 || true; said 'could open 900 files'
+"#;
+
+const CHECKOUTS: &str = r#"
+expect 1 $tiny --world sealed --time-limit 5s --step '1s for 3s: partition n2'
+expect 0 shrink results/latest --output small.toml --runs 1 --tries 1
+mkdir -p ../clone/build; cp *.* ../clone
+sed -i '/# BUG/,+1d' store.py
+cd ../clone/build
+expect 1 run --scenario ../small.toml; said 'testing .*/clone/adapter.toml'
+expect 1 confirm ../small.toml --runs 1
+expect 0 run --scenario ../small.toml --adapter $top/a/project/adapter.toml
+"#;
+
+const SCARCE: &str = r#"
+mkdir small
+unshare --user --map-root-user --mount bash -exc '
+mount -t tmpfs -o size=5m none small
+expect 1 $tiny --world sealed --time-limit 5s --step "1s for 3s: partition n2" --out small
+said "files that the run has read are not kept"
+test -s small/latest/report.html -a ! -e small/latest/world-files -a -z "$(ls small/.world-files)"'
+
+sed -i '1i import threading as t; [t.Thread(target=t.Event().wait, daemon=True).start() for _ in range(200)]' store.py
+# In a user namespace only its own threads count.
+unshare --map-current-user bash -exc '
+ulimit -u 150; expect 255 $tiny --world sealed; said "no more threads"'
+sed -i '1i import resource; resource.setrlimit(resource.RLIMIT_NPROC, (150, 150))' store.py
+"$harness" $tiny --world sealed >$top/said 2>&1 || true; said "start new thread"
+test -z "$(grep 'no more threads' $top/said)"
 "#;
 
 const NIGHT: &str = r#"

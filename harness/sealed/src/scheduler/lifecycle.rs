@@ -12,6 +12,15 @@ use crate::tracer::world::World;
 /// Most different ends of children that are kept for a node.
 const SIGNALLED_CHILDREN_MAX: usize = 256;
 
+/// The soft `RLIMIT_NPROC` of a process; 0 stands for the tracer.
+fn process_limit(pid: libc::pid_t) -> Option<u64> {
+    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
+    // SAFETY: the call only writes to `limit`.
+    let status =
+        unsafe { libc::prlimit(pid, libc::RLIMIT_NPROC, std::ptr::null(), &raw mut limit) };
+    (status == 0).then_some(limit.rlim_cur)
+}
+
 impl World {
     /// Takes over a thread or process that a thread has made.
     pub(crate) fn thread_made(&mut self, parent: Id, waits: bool) -> Result<(), WorldError> {
@@ -52,6 +61,27 @@ impl World {
             self.threads.set_state(parent, State::Waiting(Wait::Vfork(process), u64::MAX));
         }
         Ok(())
+    }
+
+    /// Fails if this result says that the machine had no room for another thread or process.
+    pub(crate) fn check_thread_start(&self, id: Id, result: i64) -> Result<(), WorldError> {
+        const STARTS: [i64; 4] =
+            [libc::SYS_clone, libc::SYS_clone3, libc::SYS_fork, libc::SYS_vfork];
+        if result != -i64::from(libc::EAGAIN) {
+            return Ok(());
+        }
+        match self.threads.get(&id) {
+            // A limit that the description or the program has set is part of the system.
+            Some(thread)
+                if STARTS.contains(&thread.number)
+                    && process_limit(thread.tracee.0) == process_limit(0) =>
+            {
+                let text = "this machine allows the run no more threads or processes\n\
+                            hint: raise `ulimit -u`, or the limit on pids of the container or service";
+                Err(WorldError::Tracer(text.to_owned()))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Lets the parent go on that waits in vfork(2) for this process.

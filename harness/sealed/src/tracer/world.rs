@@ -378,6 +378,7 @@ impl World {
     /// Adds the current call of a thread to the log.
     pub(crate) fn record(&mut self, id: Id, result: i64) -> Result<(), WorldError> {
         resources::limits::check_files().map_err(|error| WorldError::Tracer(error.to_string()))?;
+        self.check_thread_start(id, result)?;
         let path = self.end_on_file(id, result);
         if let Some(path) = &path {
             self.log.write_path(path).map_err(WorldError::Log)?;

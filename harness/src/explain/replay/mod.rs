@@ -149,14 +149,18 @@ fn reproduction(original: &Answer, repetitions: &[Answer]) -> String {
 /// Creates the next free folder of `RUN/replays/1`, `2`, ...
 fn new_folder(run: &Path) -> io::Result<PathBuf> {
     let parent = std::path::absolute(run)?.join("replays");
-    std::fs::create_dir_all(&parent)?;
+    let failed = |error: io::Error| {
+        let hint = "hint: a replay writes into the folder of the run, so use a writable copy";
+        io::Error::other(format!("write to {}: {error}\n{hint}", parent.display()))
+    };
+    std::fs::create_dir_all(&parent).map_err(failed)?;
     let mut number = 1_u32;
     loop {
         let folder = parent.join(number.to_string());
         match std::fs::create_dir(&folder) {
             Ok(()) => return Ok(folder),
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => number += 1,
-            Err(error) => return Err(error),
+            Err(error) => return Err(failed(error)),
         }
     }
 }

@@ -1,9 +1,13 @@
 //! Finds the files of a scenario again after its project has moved, as from CI to a workstation.
 
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
+use platform::output;
+use systems::Adapter;
+
 use crate::run::RunSpec;
-use crate::scenario::{Options, Scenario};
+use crate::scenario::{self, Options, Scenario};
 
 /// The same run with the paths that the files of its scenario have now.
 pub(crate) fn followed(spec: RunSpec) -> RunSpec {
@@ -47,13 +51,33 @@ fn find(missing: &Path, origin: &Path) -> Option<PathBuf> {
         .find_map(|ending| folders().map(|folder| folder.join(&ending)).find(|path| path.is_file()))
 }
 
-/// The working directory's own copy of a file of another checkout, as in a second clone.
-pub(crate) fn in_this_checkout(file: &Path) -> Option<PathBuf> {
+/// The description in the user's checkout, if a finding names the same system in another checkout.
+pub(crate) fn in_this_checkout(recorded: &Path) -> Option<PathBuf> {
+    let real = recorded.canonicalize().ok().filter(|_| recorded.is_absolute())?;
     let here = std::env::current_dir().ok()?;
-    if file.is_relative() || file.canonicalize().ok()?.starts_with(&here) {
-        return None;
+    let own =
+        here.ancestors().take_while(|folder| !real.starts_with(folder)).find_map(|folder| {
+            endings(recorded).map(|ending| folder.join(ending)).find(|path| path.is_file())
+        })?;
+    let name = |file: &Path| Some(Adapter::read(file).ok()?.name().to_owned());
+    name(recorded).zip(name(&own)).is_none_or(|(before, now)| before == now).then_some(own)
+}
+
+/// Lets a command line that runs the scenario of a finding test the user's checkout, as `confirm` does.
+pub(crate) fn with_own_description(mut given: Vec<OsString>) -> Vec<OsString> {
+    let names_system = |word: &OsString| {
+        matches!(word.to_string_lossy().split('=').next(), Some("--adapter" | "--system"))
+    };
+    let own = || {
+        let path = scenario::scenario_of(&given).filter(|_| !given.iter().any(names_system))?;
+        let scenario = Scenario::read(&path).ok().filter(|scenario| scenario.finding.is_some())?;
+        in_this_checkout(scenario.options.get("adapter")?.as_ref())
+    };
+    if let Some(description) = own() {
+        output::note(&format!("testing {}", description.display()));
+        given.extend(["--adapter".into(), description.into()]);
     }
-    endings(file).map(|ending| here.join(ending)).find(|path| path.is_file())
+    given
 }
 
 /// For `/a/b/c` these are `a/b/c`, `b/c` and `c`.

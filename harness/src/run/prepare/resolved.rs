@@ -99,10 +99,12 @@ impl ResolvedRun {
         let spec = super::moved::followed(spec);
         let Some(folders) = &spec.search_path else { return ResolvedRun::resolve(spec) };
         search_path::apply(folders, spec.world);
+        let has_folders = !folders.is_empty();
         ResolvedRun::resolve(spec).map_err(|BadUsage(mut message)| {
             if message.starts_with("read the adapter") {
                 message += "\nhint: --adapter FILE names a description that has moved";
-            } else if message.contains("PATH") || message.contains("No such file") {
+            } else if has_folders && (message.contains("PATH") || message.contains("No such file"))
+            {
                 message += "\nhint: this run has a --search-path, perhaps from its scenario; \
                             give another one";
             }

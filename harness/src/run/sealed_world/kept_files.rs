@@ -46,16 +46,29 @@ pub(super) fn keep(run: &Path, out: &Path) -> anyhow::Result<()> {
     ensure!(size <= GIB_MAX << 30, "they have more than {GIB_MAX} GiB");
     let folder = run.join(FOLDER);
     fs::create_dir(&folder)?;
-    for (path, hash, _) in snapshot.contents() {
-        store(path, &folder.join(hash), out)?;
+    let write = || -> anyhow::Result<()> {
+        for (path, hash, _) in snapshot.contents() {
+            store(path, &folder.join(hash), out)?;
+        }
+        Ok(report::files::write_atomically(&folder.join(TREE), &serde_json::to_vec(&snapshot)?)?)
+    };
+    let written = write();
+    if written.is_err() {
+        // A part of the files is useless, and later runs need the space.
+        let _ = fs::remove_dir_all(&folder);
     }
-    for unused in fs::read_dir(out.join(POOL)).into_iter().flatten().flatten() {
+    for unused in fs::read_dir(pool_of(run, out)).into_iter().flatten().flatten() {
         if unused.metadata().is_ok_and(|file| file.nlink() == 1) {
             // Another run may have removed it first.
             let _ = fs::remove_file(unused.path());
         }
     }
-    Ok(report::files::write_atomically(&folder.join(TREE), &serde_json::to_vec(&snapshot)?)?)
+    written
+}
+
+/// The folder through which the night above this path shares its files, or else the runs below `out`.
+fn pool_of(path: &Path, out: &Path) -> PathBuf {
+    path.ancestors().find(|it| it.join(CREATED).exists()).unwrap_or(out).join(POOL)
 }
 
 pub(crate) fn is_content(file: &Path) -> bool {
@@ -85,8 +98,7 @@ pub(crate) fn store(source: &Path, target: &Path, out: &Path) -> anyhow::Result<
             &mut source,
             &mut File::options().write(true).create_new(true).mode(mode).open(target)?,
         )?;
-        let pool =
-            target.ancestors().find(|it| it.join(CREATED).exists()).unwrap_or(out).join(POOL);
+        let pool = pool_of(target, out);
         // Without hard links each run has its own copy.
         let _ = fs::create_dir_all(&pool).and_then(|()| fs::hard_link(target, pool.join(hash)));
         Ok(())

@@ -77,12 +77,14 @@ pub(crate) fn run(options: &ResolvedRun) -> anyhow::Result<Option<Finished>> {
         if has_failed && let Err(error) = data.keep() {
             output::note(&format!("warning: the data of the nodes is not kept: {error}"));
         }
+        // The result comes first, because the copies may fill the disk.
+        let finished = run::publish(&options, judged, &run_folder);
         if has_failed && let Err(error) = super::kept_files::keep(&folder, run_folder.root()) {
             output::note(&format!(
                 "warning: the files that the run has read are not kept: {error:#}"
             ));
         }
-        return Ok(Some(run::publish(&options, judged, &run_folder)));
+        return Ok(Some(finished));
     }
 }
 
@@ -211,6 +213,7 @@ fn trace(
         refused,
         places: fixed,
         user: Some(nix::unistd::getuid().as_raw()),
+        open_files: Some(resources::limits::files_in_world()?),
     };
     files::write_json(&folder.join(WORLD), &world)?;
     let ended = world.ended;
@@ -305,8 +308,8 @@ fn groups(services: &[Service]) -> Vec<NodeGroup> {
     for service in services {
         let is_exposed = |effect: &Effect| {
             exposures(kind_of(*effect)).iter().all(|class| service.exposures.contains(class))
-// The tracer would take the power of only some of the nodes on a disk.
-&& !(*effect == Effect::PowerLoss && service.shares_disk())
+                // The tracer would take the power of only some of the nodes on a disk.
+                && !(*effect == Effect::PowerLoss && service.shares_disk())
         };
         let effects = Vec::from_iter(
             [Effect::Kill, Effect::PowerLoss, Effect::Pause, Effect::Cut]

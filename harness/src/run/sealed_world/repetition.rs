@@ -40,6 +40,9 @@ pub(super) struct WorldFile {
     /// The id of the user who made it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) user: Option<u32>,
+    /// The programs' limit of open files. Earlier versions did not record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) open_files: Option<u64>,
 }
 
 /// The build of the harness that made a run.
@@ -128,7 +131,21 @@ pub(crate) fn changes(run: &Path, description: Option<&Path>) -> Vec<String> {
     changes
 }
 
-/// Warns of each of them.
+/// Gives later worlds of this process the run's limit of open files, by which programs size their tables.
+pub(crate) fn restore_file_limit(run: &Path) -> io::Result<()> {
+    let Some(before) = read(run).and_then(|world| world.open_files) else { return Ok(()) };
+    resources::limits::cap_files_in_world(before)?;
+    let now = resources::limits::files_in_world()?;
+    if now < before {
+        output::note(&format!(
+            "warning: the run may not repeat exactly: its programs could open {before} files, and \
+             `ulimit -Hn` allows only {now} here"
+        ));
+    }
+    Ok(())
+}
+
+/// Warns of each of the [`changes`].
 pub(crate) fn warn_of_changes(run: &Path, description: Option<&Path>) {
     let mut changes = changes(run, description);
     if changes.len() > CHANGES_MAX {
