@@ -59,6 +59,7 @@ fn hidden_re_exports_and_additions_are_no_break() {
 }
 
 #[test]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn changes_behind_a_re_export_are_found() {
     let breaks = breaks_after_move(&[
         ("Clone", "Debug"),

@@ -174,6 +174,7 @@ fn the_same_seed_gives_the_same_trace_in_two_processes() {
 }
 
 #[test]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn different_seeds_give_different_traces() {
     let one = run(&SimulationOptions::standard(1));
     let two = run(&SimulationOptions::standard(2));

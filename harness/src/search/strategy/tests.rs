@@ -224,6 +224,7 @@ fn settings_are_drawn_from_their_values_for_a_search_unless_they_are_fixed() {
 }
 
 #[test]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn every_run_is_one_that_the_description_accepts() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("mine.toml");
@@ -353,6 +354,7 @@ fn a_slow_system_gets_long_runs_a_low_rate_and_outages_around_its_failover() {
 }
 
 #[test]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn after_a_failure_most_runs_keep_the_workload_without_its_guilty_operation() {
     let mut search = search(Some(World::Sealed), 1);
     let mut corpus = Corpus::default();
@@ -403,6 +405,7 @@ fn a_documented_loss_keeps_its_fault_only_out_of_the_runs_with_its_setting() {
 }
 
 #[test]
+#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 fn most_runs_leave_out_the_trigger_of_an_accepted_finding() {
     let kills = |triggers: &[nemesis::FaultClass]| {
         let mut search = search(Some(World::Sealed), 1);
