@@ -70,12 +70,16 @@ if not os.path.exists((here := os.path.dirname(__file__)) + "/new"):
                   cat appended new hard {sys.argv[2]}/soft/behind; id -u""")
 END
 mv first.py store.py
+failing() { expect 1 $tiny --world sealed --time-limit 5s --step "1s for 3s: partition n2"; cp -r results/latest/ $top/$1; }
+export -f failing
+# If the folder of the test belongs to root, the world refuses these writes.
+failing refused
+own=$(mktemp -d -p /tmp); trap 'rm -rf $own' EXIT; cp -r . $own; cd $own
 for user in 0 1234; do
-    unshare --map-user $user --map-group $user bash -c \
-        'expect 1 $tiny --world sealed --time-limit 5s --step "1s for 3s: partition n2"'
-    cp -r results/latest/ $top/$user
+    unshare --map-user $user --map-group $user bash -ec "failing $user"
 done
-cd $top; rm -r a
+cd $top; rm -r a $own
+expect 1 replay refused; said 'system calls   the same'
 for user in 0 1234; do
     expect 1 replay $user; said 'system calls   the same'
     grep "+.*moved linked conf/behind $user" $user/replays/1/latest/nodes/n*/log | grep appended
@@ -137,6 +141,7 @@ test -z "$(copies site)"
 "#;
 
 const SHELL: &str = r#"
+sed -i '/# BUG/,+1d' store.py
 cat - store.py >pooled.py <<END
 import os, socket, sys
 assert "Https_Proxy" not in os.environ
@@ -160,6 +165,7 @@ expect 255 $tiny --world sealed --time-limit 3s; said 'hard limit on file size'
 "#;
 
 const FOLDERS: &str = r#"
+sed -i '/# BUG/,+1d' store.py
 unshare --user --map-root-user --mount bash -exc '
 mount -t tmpfs none /mnt; mount -t tmpfs none /run
 for folder in /mnt/c/project /mnt/home/me /mnt /run/media/drive; do

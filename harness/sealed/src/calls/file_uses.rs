@@ -197,11 +197,19 @@ impl World {
         if matches!(effect, Effect::Opens(_) | Effect::Executes) {
             self.saw(id, path.as_os_str().as_bytes());
         }
+        let source =
+            if let Effect::Moves(other) = effect { self.absolute(id, other) } else { None };
         let written = match effect {
+            Effect::Moves(_) => source
+                .as_deref()
+                .filter(|it| is_input(it) && !is_missing(it))
+                .and_then(Path::parent),
             _ if !is_input(&path) => None,
             Effect::Opens(_) if creates => path.parent(),
             Effect::Opens(flags) if flags & (O_WRONLY | O_RDWR) != 0 => Some(path.as_path()),
             Effect::Creates | Effect::Links(_) if is_missing(&path) => path.parent(),
+            Effect::Removes if !is_missing(&path) => path.parent(),
+            Effect::Truncates => Some(path.as_path()),
             _ => None,
         };
         let written = written.map(Path::to_owned);
