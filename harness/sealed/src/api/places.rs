@@ -8,6 +8,8 @@ use ::record::hosts::Hosts;
 
 /// The folder that belongs to the world. A program that changes its root folder must keep it.
 pub const ROOT: &str = "/mnt";
+/// The start of the name of a file in that folder that a thread opens instead of a file of /proc.
+pub(crate) const STAND_IN: &str = "stand-in-";
 /// The folder of the run, inside of the world.
 pub const RUN: &str = "/mnt/run";
 /// The folder of the nodes' data, in memory.

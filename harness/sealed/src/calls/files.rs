@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use libc::*;
 
 use super::{answer, perform};
-use crate::api::places::{ROOT, host_name};
+use crate::api::places::{ROOT, STAND_IN, host_name};
 use crate::enclosure::roots::is_of_proc;
 use crate::tracer::tables::Id;
 use crate::tracer::world::{Action, Trouble, World};
@@ -19,7 +19,7 @@ const STATUS_BYTES: usize = 900;
 
 /// The file that a thread opens instead of another one. It is removed at the end of the call.
 pub(super) fn stand_in_file(id: Id) -> PathBuf {
-    Path::new(ROOT).join(format!("stand-in-{id}"))
+    Path::new(ROOT).join(format!("{STAND_IN}{id}"))
 }
 
 impl World {

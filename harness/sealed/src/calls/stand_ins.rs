@@ -14,7 +14,7 @@ use crate::tracer::world::{Trouble, World};
 const MOUNTS: &str = "none / tmpfs rw 0 0\n";
 
 /// Files with the same content in every world.
-const FIXED: [(&str, &str); 12] = [
+const FIXED: [(&str, &str); 14] = [
     (
         "meminfo",
         "MemTotal:        8388608 kB\nMemFree:         4194304 kB\nMemAvailable:    6291456 kB\n\
@@ -34,6 +34,9 @@ const FIXED: [(&str, &str); 12] = [
     ("sys/fs/inode-nr", "1000\t0\n"),
     ("sys/fs/dentry-state", "1000\t0\t45\t0\t0\t0\n"),
     ("sys/kernel/random/entropy_avail", "256\n"),
+    // Linux's defaults. Servers read them at their start, and Linux 6.1 hides the first in a user namespace.
+    ("sys/net/core/somaxconn", "4096\n"),
+    ("sys/vm/overcommit_memory", "0\n"),
 ];
 
 /// Entries of /proc that the kernel answers: they are settings, or belong to the world's namespaces.

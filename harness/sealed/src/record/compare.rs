@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::{self, BufReader, Read};
 use std::path::Path;
 
+use crate::api::places::{ROOT, STAND_IN};
 use crate::record::call_names::name;
 use crate::record::log::{EVENT, MAGIC, OLD_MAGIC, PATH, RECORD, Record};
 
@@ -36,10 +37,18 @@ pub fn compare(before: &Path, now: &Path) -> io::Result<Option<Difference>> {
     let mut before = open(before)?;
     let mut now = open(now)?;
     let mut same = 0;
+    // Memory maps differ between kernels, usually without an effect, so any later difference says more.
+    let mut of_maps = None;
     loop {
         let sentence = match (next(&mut before)?, next(&mut now)?) {
-            (None, None) => return Ok(None),
+            (None, None) => return Ok(of_maps),
             (Some(before), Some(now)) if before.record == now.record => {
+                same += 1;
+                continue;
+            }
+            (Some(before), Some(now)) if is_other_memory_map(&before, &now) => {
+                of_maps
+                    .get_or_insert_with(|| Difference { same, sentence: describe(&before, &now) });
                 same += 1;
                 continue;
             }
@@ -49,6 +58,16 @@ pub fn compare(before: &Path, now: &Path) -> io::Result<Option<Difference>> {
         };
         return Ok(Some(Difference { same, sentence }));
     }
+}
+
+/// Whether two calls differ only in the content of a memory map, or in the size of the file that stands in for it.
+fn is_other_memory_map(before: &Entry, now: &Entry) -> bool {
+    let is_map = |path: &str| {
+        path.starts_with("/proc/") && path.ends_with("/maps")
+            || path.starts_with(&format!("{ROOT}/{STAND_IN}"))
+    };
+    before.record == Record { data: before.record.data, ..now.record }
+        && now.path.as_deref().is_some_and(is_map)
 }
 
 fn open(path: &Path) -> io::Result<BufReader<File>> {
@@ -156,10 +175,26 @@ mod tests {
             if record.call == 5 {
                 log.write_path("/a/path/that/is/longer/than/one/record".as_ref()).unwrap();
             }
+            if record.call == 2 {
+                log.write_path("/proc/self/maps".as_ref()).unwrap();
+            }
             log.write(*record).unwrap();
         }
         log.flush().unwrap();
         path
+    }
+
+    #[test]
+    fn another_memory_map_hides_no_later_difference() {
+        let folder = tempfile::tempdir().unwrap();
+        let calls = |name, map, status| {
+            let call = |call, data| Record { call, data, ..Record::default() };
+            log(folder.path(), name, &[call(2, map), call(5, status)])
+        };
+        let before = calls("before", 0, 0);
+        let same_calls = |now: &Path| compare(&before, now).unwrap().unwrap().same;
+        assert_eq!(same_calls(&calls("map", 1, 0)), 0);
+        assert_eq!(same_calls(&calls("both", 1, 1)), 1);
     }
 
     #[test]
