@@ -43,6 +43,7 @@ use crate::WorldError;
 use crate::api::options::Setup;
 use crate::api::places::is_of_host;
 use crate::api::places::{IMAGES, NODES, OF_THE_WORLD, ROOT, RUN, TEMPORARY};
+use crate::record::snapshot::own_user;
 
 /// The parts of /proc through which root could change the machine.
 const SETTINGS: [&str; 5] =
@@ -119,11 +120,6 @@ pub(crate) fn enter(
     let others = [RUN, "/proc"].into_iter().filter_map(|folder| fs::metadata(folder).ok());
     host_devices.extend(others.map(|metadata| metadata.dev()));
     Ok(Enclosure { proc, nodes: nodes.into(), host_devices, read_only, _keeper: keeper })
-}
-
-/// The ids of this process's user and group.
-pub(crate) fn own_user() -> (u32, u32) {
-    (getuid().as_raw(), getgid().as_raw())
 }
 
 /// Gives this process mounts of its own, and these further namespaces. An ordinary user gets the given ids there.

@@ -8,6 +8,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 
+use nix::unistd::{getgid, getuid};
 use object::read::elf::{FileHeader, ProgramHeader};
 use object::{LittleEndian, ReadCache};
 use serde::{Deserialize, Serialize};
@@ -15,7 +16,6 @@ use serde::{Deserialize, Serialize};
 use super::cache::Cache;
 use super::fingerprint::{Fingerprint, content};
 use super::host_files::HostFiles;
-use crate::enclosure::own_user;
 
 /// Most symbolic links in a path that the kernel follows.
 pub(crate) const LINKS_MAX: usize = 40;
@@ -222,6 +222,11 @@ impl Snapshot {
             _ => None,
         }
     }
+}
+
+/// The ids of this process's user and group.
+pub(crate) fn own_user() -> (u32, u32) {
+    (getuid().as_raw(), getgid().as_raw())
 }
 
 /// The program after `#!` in a script, or the dynamic loader of an ELF file.
