@@ -190,10 +190,17 @@ impl GroupClient {
         let first = shards.first();
         let is_newer = |answer: &MapAnswer| answer.version > shards.map().version;
         let query = ShardQuery { question: Some(ShardQuestion::Map(MapQuestion {})) };
-        // A replica that waits to be added has no map yet, and one that was removed has an old one.
-        if self.node.status(first).is_some_and(|it| it.is_up_to_date()) {
-            let reply = self.node.read_local(first, Query::Shards(query)).await.ok()?;
-            return found(reply.reply).ok().and_then(map_answer).filter(is_newer);
+        if let Some(replica) = self.node.status(first) {
+            // A restarted node begins with the cluster's first map. Without a majority, its own
+            // replica may be the only source of a later one, so it is read even without a leader.
+            let read = self.node.read_local(first, Query::Shards(query.clone()));
+            let reply = tokio::time::timeout(ATTEMPT_TIMEOUT, read).await.ok().and_then(Result::ok);
+            let own = reply.and_then(|it| found(it.reply).ok()).and_then(map_answer);
+            let own = own.filter(is_newer);
+            // A replica that waits to be added has no map yet, and a removed one has an old map.
+            if own.is_some() || replica.is_up_to_date() {
+                return own;
+            }
         }
         // Any of the cached members may have been removed, and then its map never changes again.
         let ask = group_request::Ask::LocalQuery(query.encode_to_vec().into());

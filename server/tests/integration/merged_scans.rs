@@ -139,6 +139,24 @@ async fn without_a_majority_only_a_local_scan_lists_the_keys() {
     assert_eq!(list(&mut client, 0, ReadMode::Local).await, keys);
 }
 
+#[cfg(feature = "rocksdb")]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_restarts_alone_scans_an_added_group_locally() {
+    let mut cluster = Cluster::start(2, Kind::Rocksdb).await;
+    add_group(&cluster).await;
+    let keys = fill(&cluster, 20).await;
+    let lists_all_keys = async |cluster: &Cluster| {
+        let mut client = cluster.impatient_client(1);
+        let page = client.scan_page(Keys::prefix("k/"), 0, ReadMode::Local).await.ok()?;
+        page.found.iter().map(|(key, _)| key).eq(&keys).then_some(())
+    };
+    eventually("node 1 has all keys", async || lists_all_keys(&cluster).await).await;
+    cluster.stop(2).await;
+    cluster.stop(1).await;
+    cluster.restart(1).await;
+    eventually("node 1 lists them alone", async || lists_all_keys(&cluster).await).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn group_add_says_what_it_takes_away() {
     let cluster = Cluster::start(1, Kind::Memory).await;
