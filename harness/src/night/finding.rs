@@ -225,7 +225,7 @@ impl Finding {
         let scenario = command_line::quoted(folder.join(crate::scenario::FILE).as_os_str());
         Finding {
             title: title::of(failure, &recorded_run::faults(&folder).unwrap_or_default()),
-            refused: repetition::refused_calls(&folder),
+            refused: repetition::suspect_calls(&folder, &failure.signature.check),
             promise: promise(&folder, &failure.signature.check).to_owned(),
             summary: failure.sentence().to_owned(),
             operations: failure.operations().iter().map(terminal::operation_line).collect(),

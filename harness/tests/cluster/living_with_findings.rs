@@ -432,9 +432,13 @@ fn a_page_has_the_last_words() {
     let project = Project::new("'kill'");
     project.repair_cache();
     project.at_restart("print('cannot load: segment 7 is missing', flush=True); os._exit(1)");
+    // The sealed world refuses SO_ZEROCOPY, which must cast no doubt on the finding.
+    let zero_copy = "with contextlib.suppress(OSError): socket.socket().setsockopt(1, 60, 1)";
+    project.edit("store.py", "def main() -> None:\n", &format!("def main():\n    {zero_copy}\n"));
     project.expect(1, &format!("{HUNT} --findings 1 --explain-budget 0s"), &[]);
     let findings = project.night("results/hunt").join("findings");
     for page in ["1.md", "1.html"].map(|name| project.read(findings.join(name))) {
+        assert!(!page.contains("The sealed world refused"), "{page}");
         let top = page.split("Guarantee").next().unwrap_or_default();
         assert_has(
             top,

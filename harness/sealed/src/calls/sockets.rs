@@ -57,7 +57,8 @@ fn missing_option(level: i32, name: i32) -> Option<&'static str> {
         }
         (SOL_SOCKET, SO_ZEROCOPY) => Some("SO_ZEROCOPY"),
         (IPPROTO_TCP, TCP_ULP) => Some("TCP_ULP"),
-        (IPPROTO_UDP, _) => Some("UDP segmentation"),
+        (IPPROTO_UDP, UDP_SEGMENT | UDP_GRO) => Some("UDP segmentation"),
+        (IPPROTO_UDP, _) => Some("UDP options"),
         _ => None,
     }
 }

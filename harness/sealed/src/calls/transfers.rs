@@ -237,8 +237,10 @@ impl World {
     fn prepare_tcp(&mut self, id: Id, number: i64, key: u64) -> Result<Option<Action>, Trouble> {
         let (_, mut arguments) = self.call_of(id)?;
         let writes = is_write(number) || number == SYS_sendfile;
-        if message_flags(number, arguments) & (MSG_OOB | MSG_FASTOPEN) != 0 {
-            return self.refused(id, "MSG_OOB or MSG_FASTOPEN with TCP", EOPNOTSUPP);
+        for (flag, name) in [(MSG_OOB, "MSG_OOB"), (MSG_FASTOPEN, "MSG_FASTOPEN")] {
+            if message_flags(number, arguments) & flag != 0 {
+                return self.refused(id, name, EOPNOTSUPP);
+            }
         }
         if number == SYS_sendmmsg {
             self.network.note_calls(usize::MAX);

@@ -9,9 +9,8 @@ use report::{recorded_run, words};
 use sealed::{Ended, FixedPlaces, HostFiles};
 use serde::{Deserialize, Serialize};
 
-use super::kept_files;
 use super::outside::WORLD;
-use super::places;
+use super::{kept_files, places, summary};
 
 const HISTORY: &str = "history.jsonl";
 /// The files that a seed repeats.
@@ -75,6 +74,11 @@ pub(crate) fn has_met_limits(run: &Path) -> bool {
 /// The calls of the run that Linux would have performed, each with its program.
 pub(crate) fn refused_calls(run: &Path) -> BTreeSet<String> {
     read(run).map(|world| world.refused).unwrap_or_default()
+}
+
+/// The refused calls of the run that may have caused a failure of this check.
+pub(crate) fn suspect_calls(run: &Path, check: &str) -> BTreeSet<String> {
+    refused_calls(run).into_iter().filter(|call| summary::may_cause(call, check)).collect()
 }
 
 /// The places that a repetition with this description has; none if the run has no fixed places.
