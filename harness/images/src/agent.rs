@@ -54,6 +54,7 @@ enum Question {
     Files(PathBuf),
     ResolvedAddresses,
     SentSegments,
+    Traffic,
 }
 
 /// The answer of the agent.
@@ -93,6 +94,13 @@ impl LiveCommand {
         LiveCommand { question: Some(Question::SentSegments), ..LiveCommand::default() }
     }
 
+    /// A command that prints two numbers: the container's failed attempts to connect, and the TCP
+    /// segments with data and the datagrams that it has sent. Name lookups do not count.
+    #[doc(hidden)]
+    pub fn traffic() -> LiveCommand {
+        LiveCommand { question: Some(Question::Traffic), ..LiveCommand::default() }
+    }
+
     /// The same for another user of the image. A container with only one user ignores that.
     pub fn as_user(self, image: &Image, user: &str) -> Result<LiveCommand, ImageError> {
         Ok(LiveCommand { user: Some(image.user(Some(user))?), ..self })
@@ -130,7 +138,8 @@ impl Question {
         let stdout = match self {
             Question::Files(folder) => list(folder),
             Question::ResolvedAddresses => container.zone.iter().map(Zone::resolved).collect(),
-            Question::SentSegments => sent_segments().unwrap_or_default(),
+            Question::SentSegments => sent_segments().map(|it| it.to_string()).unwrap_or_default(),
+            Question::Traffic => traffic(container).unwrap_or_default(),
         };
         Ended { status: 0, stdout, stderr: String::new(), has_left_processes: false }
     }
@@ -143,11 +152,22 @@ fn list(folder: &Path) -> String {
 }
 
 /// Attempts to connect, repetitions and keepalive probes do not count.
-fn sent_segments() -> Option<String> {
-    let table = std::fs::read_to_string("/proc/net/netstat").ok()?;
-    let mut rows = table.lines().filter(|row| row.starts_with("TcpExt:")).map(|row| row.split(' '));
-    let (_, count) = rows.next()?.zip(rows.next()?).find(|(name, _)| *name == "TCPOrigDataSent")?;
-    Some(count.to_owned())
+fn sent_segments() -> Option<u64> {
+    counter("/proc/net/netstat", "TcpExt:", "TCPOrigDataSent")
+}
+
+fn traffic(container: &Container) -> Option<String> {
+    let failed = counter("/proc/net/snmp", "Tcp:", "AttemptFails")?;
+    let datagrams = counter("/proc/net/snmp", "Udp:", "OutDatagrams")?;
+    let lookups = container.zone.as_ref().map_or(0, Zone::datagrams);
+    Some(format!("{failed} {}", sent_segments()? + datagrams.saturating_sub(lookups)))
+}
+
+/// Reads a counter from a file in which each table is a row of names and a row of values.
+fn counter(file: &str, table: &str, name: &str) -> Option<u64> {
+    let text = std::fs::read_to_string(file).ok()?;
+    let mut rows = text.lines().filter(|row| row.starts_with(table)).map(|row| row.split(' '));
+    rows.next()?.zip(rows.next()?).find(|(column, _)| *column == name)?.1.parse().ok()
 }
 
 /// Starts the agent as a process that is no child of this one. Must be called while the process has one

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream, UdpSocket};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::Scope;
 use std::time::Duration;
@@ -33,6 +34,9 @@ pub(crate) struct Zone {
     /// The addresses whose names were asked for.
     #[serde(skip)]
     resolved: Arc<Mutex<BTreeSet<Ipv4Addr>>>,
+    /// The number of queries and answers over UDP so far.
+    #[serde(skip)]
+    datagrams: Arc<AtomicU64>,
 }
 
 impl Zone {
@@ -53,6 +57,11 @@ impl Zone {
     pub(crate) fn resolved(&self) -> String {
         let all = self.resolved.lock().unwrap_or_else(PoisonError::into_inner);
         all.iter().map(|address| format!("{address}\n")).collect()
+    }
+
+    /// The number of the container's datagrams that were only name lookups.
+    pub(crate) fn datagrams(&self) -> u64 {
+        self.datagrams.load(Ordering::Relaxed)
     }
 
     /// The records of a name. The first address is random: with strict turns, a client that asks twice
@@ -118,6 +127,7 @@ impl<'a> NameServer<'a> {
             let mut query = [0; QUERY_BYTES_MAX];
             while let Ok((length, client)) = self.datagrams.recv_from(&mut query) {
                 if let Some(answer) = self.zone.answer(&query[..length], DATAGRAM_BYTES_MAX) {
+                    self.zone.datagrams.fetch_add(2, Ordering::Relaxed);
                     // The client may have gone.
                     let _ = self.datagrams.send_to(&answer, client);
                 }

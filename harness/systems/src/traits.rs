@@ -182,6 +182,12 @@ pub trait System: Nodes {
     /// Ends such operations at once, because the user has stopped the run.
     fn abandon_load(&self) {}
 
+    /// The number of connections that its test drivers tried, if all failed and nothing else was sent.
+    #[doc(hidden)]
+    fn refused_load(&self) -> Option<u64> {
+        None
+    }
+
     /// Passes on the requests of its programs for a period without faults.
     fn stop_faults_with(&self, _handler: service::StopFaults) {}
 

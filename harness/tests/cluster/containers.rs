@@ -270,6 +270,12 @@ fn a_service_must_stay_up() {
     project.run(3, kill, &["n1 of db does not stay up", "File exists"]);
     with("sleep 1; mkdir /lock || { rmdir /lock; exit 1; }; exec sleep 1000");
     project.run(0, kill, &[]);
+    let long = format!("{kill} --time-limit 20s");
+    with("mkdir /lock || { sleep 15; exit 1; }; exec sleep 1000");
+    project.run(3, &long, &["n1 of db keeps exiting after the heal", "File exists"]);
+    // The second and third start fail slowly, the last of them after the recovery limit.
+    with("echo >>/starts; case $(wc -l </starts) in 2|3) sleep 15; exit 1; esac; exec sleep 1000");
+    project.run(0, &long, &["n1 of db (2 times)"]);
     with("echo works; sleep 1");
     project.run(0, "", &[]);
     assert!(project.text("nodes/n1/log").lines().count() >= 4);

@@ -15,6 +15,7 @@ pub(crate) fn tests() -> Vec<Test> {
     };
     vec![
         test("a_run_needs_its_final_check", a_run_needs_its_final_check),
+        test("a_run_needs_an_accepted_connection", a_run_needs_an_accepted_connection),
         test("a_search_needs_a_load_that_arrives", a_search_needs_a_load_that_arrives),
         test("no_command_is_left_out_silently", no_command_is_left_out_silently),
         test("figures_count_only_commands", figures_count_only_commands),
@@ -82,6 +83,22 @@ fn figures_count_only_commands() {
     let project = with_server();
     project.write_script("t/singleton_driver_get", GET);
     project.run(0, "", &["1 (1 ok, 0 fail, 0 info)"]);
+}
+
+fn a_run_needs_an_accepted_connection() {
+    let project = with_server();
+    project.write_script("t/first_prepare", GET);
+    project.write_script("t/finally_check", GET);
+    let refused = GET.replace("8080", "8081");
+    let datagram = format!("{refused}; timeout 1 nslookup name db");
+    for world in ["--world sealed", "--world real --time-limit 1s"] {
+        project.write_script("t/parallel_driver_get", &format!("{refused}; sleep 0.2"));
+        project.run(2, world, &["the load never arrived"]);
+        project.write_script("t/parallel_driver_get", &format!("{datagram}; sleep 0.2"));
+        project.run(0, world, &[]);
+    }
+    project.write_script("t/parallel_driver_get", &format!("{refused}; {GET}"));
+    project.run(0, "", &[]);
 }
 
 fn a_search_needs_a_load_that_arrives() {

@@ -82,6 +82,7 @@ impl World {
             "sys/kernel/hostname" => format!("{}\n", host_name(node)),
             "net/if_inet6" | "self/net/if_inet6" => if_inet6(node),
             "net/netstat" | "self/net/netstat" => self.network.netstat(node),
+            "net/snmp" | "self/net/snmp" => self.network.snmp(node),
             "cpuinfo" => processor_information(processors),
             "stat" => statistics(processors),
             "uptime" => format!("{seconds}.00 {seconds}.00\n"),

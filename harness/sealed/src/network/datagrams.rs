@@ -116,6 +116,7 @@ impl Network {
         let socket = self.socket(key)?;
         let node = socket.node;
         let from = socket.address_towards(Some(to));
+        *self.sent_datagrams.entry(node).or_default() += 1;
         let has_port = |(protocol, _, port): &&(Protocol, u16, u16)| {
             (*protocol, *port) == (Protocol::Udp, to.port())
         };

@@ -54,6 +54,10 @@ pub(crate) struct Network {
     pub(crate) last_senders: BTreeMap<u16, u16>,
     /// For each node, the number of its TCP segments that have arrived.
     sent_segments: BTreeMap<u16, u64>,
+    /// For each node, the number of its attempts to connect that have failed.
+    failed_connections: BTreeMap<u16, u64>,
+    /// For each node, the number of datagrams that it has sent.
+    sent_datagrams: BTreeMap<u16, u64>,
     /// By [`key_of`], which differs from run to run: the order of keys must never matter.
     sockets: HashMap<u64, Socket>,
     sockets_made: usize,
@@ -94,6 +98,8 @@ impl Network {
             capture,
             last_senders: BTreeMap::new(),
             sent_segments: BTreeMap::new(),
+            failed_connections: BTreeMap::new(),
+            sent_datagrams: BTreeMap::new(),
             sockets: HashMap::new(),
             sockets_made: 0,
             valid_options: options::ValidOptions::default(),
@@ -119,10 +125,17 @@ impl Network {
         }
     }
 
-    /// The content of /proc/net/netstat, with the only counter that a world keeps.
+    /// The content of /proc/net/netstat, with the only one of its counters that a world keeps.
     pub(crate) fn netstat(&self, node: u16) -> String {
         let sent = self.sent_segments.get(&node).unwrap_or(&0);
         format!("TcpExt: TCPOrigDataSent\nTcpExt: {sent}\n")
+    }
+
+    /// The content of /proc/net/snmp, with the two of its counters that a world keeps.
+    pub(crate) fn snmp(&self, node: u16) -> String {
+        let failed = self.failed_connections.get(&node).unwrap_or(&0);
+        let sent = self.sent_datagrams.get(&node).unwrap_or(&0);
+        format!("Tcp: AttemptFails\nTcp: {failed}\nUdp: OutDatagrams\nUdp: {sent}\n")
     }
 
     fn next_serial(&mut self) -> u64 {

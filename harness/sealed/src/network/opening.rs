@@ -140,6 +140,7 @@ impl Network {
         let Some(connection) = self.connections.remove(&id) else { return Ok(()) };
         let client = &connection.ends[Side::Client as usize];
         self.nodes_with_errors.insert(client.node);
+        *self.failed_connections.entry(client.node).or_default() += 1;
         let socket = self.socket(client.socket)?;
         socket.error = errno;
         if client.file.is_none() {

@@ -288,3 +288,16 @@ def probe_count_of_sent_segments():
     before = count()
     a.send(b"x")
     return b.recv(1), count() > before
+
+
+def probe_counts_of_failed_connections_and_sent_datagrams():
+    def count(table, name):
+        with open("/proc/net/snmp") as lines:
+            names, values = [line.split() for line in lines if line.startswith(table)]
+        return int(values[names.index(name)])
+
+    failed, sent = count("Tcp:", "AttemptFails"), count("Udp:", "OutDatagrams")
+    not_listening, receiver = bound(), bound(kind=SOCK_DGRAM)
+    attempt(socket.socket().connect, not_listening.getsockname())
+    receiver.sendto(b"x", receiver.getsockname())
+    return count("Tcp:", "AttemptFails") > failed, count("Udp:", "OutDatagrams") > sent

@@ -399,6 +399,7 @@ pub(in crate::run) async fn record(
                 &events,
                 &dispatched.faults,
                 description.test_commands(&spec.workload).any(is_final_check),
+                system.refused_load(),
             ),
         );
     }

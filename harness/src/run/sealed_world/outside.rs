@@ -268,6 +268,7 @@ fn world_options(
             + options.recovery_limit()
             + options.settle().unwrap_or(options.recovery_limit())
             + options.time_of_services()
+            + time_for_crash_loops(options)
             + MORE_TIME,
         full_log: options.spec.full_log,
         has_disks: options.has_disks(),
@@ -275,6 +276,13 @@ fn world_options(
         shows_output: !options.is_silent(),
         leaks_clock: options.spec.leak_clock,
     })
+}
+
+/// The end of a run follows a crash loop for several rounds, and each may be as long as the load.
+fn time_for_crash_loops(options: &ResolvedRun) -> Duration {
+    let services = options.description().services(options.spec.nodes);
+    let may_loop = services.iter().any(|it| it.must_stay_up);
+    if may_loop { 5 * options.longest_load() } else { Duration::ZERO }
 }
 
 fn setup(options: &ResolvedRun, places: Option<FixedPlaces>) -> anyhow::Result<Setup> {

@@ -327,6 +327,10 @@ impl System for Described {
         self.wire.abandon_load();
     }
 
+    fn refused_load(&self) -> Option<u64> {
+        self.wire.refused_load()
+    }
+
     fn stop_faults_with(&self, handler: StopFaults) {
         if let Some(channels) = &self.channels {
             channels.stop_requests.handle_with(handler);

@@ -26,6 +26,7 @@ impl Cluster {
 
     pub(super) fn note_fault(&self) {
         self.finished_before_faults.get_or_init(|| self.finished());
+        self.note_fault_in_lives();
     }
 
     /// An unknown check if the verdict depends on something that the description does not say. Must be

@@ -14,6 +14,11 @@ use crate::run::logs::node_logs::tail;
 const STAY_UP: Duration = Duration::from_secs(10);
 /// Least time between two starts by a policy, so that a node that keeps ending leaves the processor to others.
 const START_INTERVAL_MIN: Duration = Duration::from_millis(500);
+/// The exits that show a slow crash loop. Fewer may be the late effects of a fault.
+const LOOP_EXITS: u64 = 3;
+/// Most time that counts of a life in which a fault began. The fault may have ended a node that had
+/// worked for hours, and the run must not wait that long again.
+const FAULTED_LIFE_MAX: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(100);
 
 /// The latest start of a node whose service must stay up.
@@ -25,6 +30,10 @@ pub(super) struct Life {
     restarts: u32,
     /// The first of the failures after which it has not stayed up.
     failing_since: Option<Instant>,
+    /// Whether a fault has begun since this start.
+    has_met_fault: bool,
+    /// The longest time from a restart of the node to an exit with an error.
+    longest_failed: Duration,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,9 +45,27 @@ enum Cause {
 
 impl Life {
     /// A worker that exits with 0 again and again does so on purpose.
-    fn is_stable(&self) -> bool {
+    fn has_lasted(&self, time: Duration) -> bool {
         matches!(self.cause, Cause::FirstStart | Cause::Exit { status: 0 })
-            || self.started.elapsed() >= STAY_UP
+            || self.started.elapsed() >= time
+    }
+
+    fn is_stable(&self) -> bool {
+        self.has_lasted(STAY_UP)
+    }
+
+    /// The time after which the node is not in a crash loop as slow as its earlier failures.
+    fn time_to_outlive(&self) -> Duration {
+        STAY_UP.max(2 * self.longest_failed)
+    }
+
+    /// The value of `longest_failed` once this life has ended with `status`.
+    fn longest_failed_after(&self, status: i32) -> Duration {
+        if status == 0 || self.cause == Cause::FirstStart {
+            return self.longest_failed;
+        }
+        let limit = if self.has_met_fault { FAULTED_LIFE_MAX } else { Duration::MAX };
+        self.longest_failed.max(self.started.elapsed().min(limit))
     }
 }
 
@@ -50,12 +77,21 @@ impl Cluster {
     pub(super) fn note_start(&self, node: NodeId) {
         if self.service_of(node).must_stay_up {
             let mut lives = self.lives.lock();
-            let cause = if lives.contains_key(&node) { Cause::Heal } else { Cause::FirstStart };
-            lives.insert(
-                node,
-                Life { started: Instant::now(), cause, restarts: 0, failing_since: None },
-            );
+            let last = lives.get(&node);
+            let life = Life {
+                started: Instant::now(),
+                cause: if last.is_some() { Cause::Heal } else { Cause::FirstStart },
+                restarts: 0,
+                failing_since: None,
+                has_met_fault: false,
+                longest_failed: last.map_or(Duration::ZERO, |last| last.longest_failed),
+            };
+            lives.insert(node, life);
         }
+    }
+
+    pub(super) fn note_fault_in_lives(&self) {
+        self.lives.lock().values_mut().for_each(|life| life.has_met_fault = true);
     }
 
     fn life(&self, node: NodeId) -> Option<Life> {
@@ -102,6 +138,8 @@ impl Cluster {
                 cause: Cause::Exit { status },
                 restarts: last.restarts + 1,
                 failing_since,
+                has_met_fault: false,
+                longest_failed: last.longest_failed_after(status),
             };
             self.lives.lock().insert(node, life);
         }
@@ -149,11 +187,16 @@ impl Cluster {
         if failures.is_empty() { Ok(latest) } else { Err(failures) }
     }
 
+    /// A node that has stayed up for [`STAY_UP`] may still be in a slower crash loop, so it is watched until
+    /// it has outlived its earlier failures. That time does not count for the recovery.
     async fn await_stable_node(
         &self,
         node: NodeId,
         deadline: Instant,
     ) -> Result<Option<Instant>, Box<Failure>> {
+        let exits = || self.covered_exits.lock().get(&node).copied().unwrap_or(0);
+        // The first life that has stayed up, and the number of exits before it.
+        let mut stable: Option<(Life, u64)> = None;
         while self.service_of(node).must_stay_up && !self.has_finished(node) {
             self.restart_if_given_up(node);
             let (state, life) = {
@@ -161,7 +204,14 @@ impl Cluster {
                 (self.platform.process().state(node), self.life(node))
             };
             let Some(life) = life else { break };
-            let is_late = life.started > deadline || Instant::now() > deadline + 2 * STAY_UP;
+            // A node that is paused, or cannot be started again, must not keep the run waiting.
+            let is_stuck = life.started.elapsed() > life.time_to_outlive() + 2 * STAY_UP;
+            let is_late = match stable {
+                None => life.started > deadline || Instant::now() > deadline + 2 * STAY_UP,
+                Some((_, earlier)) => {
+                    life.started > deadline && exits() >= earlier + LOOP_EXITS || is_stuck
+                }
+            };
             let status = match (state, life.cause) {
                 (ProcessState::Gone { status: Some(0) }, _) if self.restarts_after(node, 0) => {
                     break;
@@ -170,7 +220,12 @@ impl Cluster {
                     status.unwrap_or(-1)
                 }
                 (ProcessState::Running { .. }, _) if life.is_stable() => {
-                    return Ok(life.failing_since.map(|_| life.started));
+                    stable.get_or_insert((life, exits()));
+                    if life.has_lasted(life.time_to_outlive()) {
+                        break;
+                    }
+                    tokio::time::sleep(POLL).await;
+                    continue;
                 }
                 (_, Cause::Exit { status }) if is_late => status,
                 _ if is_late => -1,
@@ -184,10 +239,11 @@ impl Cluster {
                 "it ends with status {status}{}{line}",
                 if line.is_empty() { "" } else { ": " }
             );
-            let sentence = format!(
-                "{node} of {} does not stay up for {STAY_UP:?} ({error})",
-                self.service_of(node).name
-            );
+            let fault = match stable {
+                None => format!("does not stay up for {STAY_UP:?}"),
+                Some(_) => "keeps exiting after the heal".to_owned(),
+            };
+            let sentence = format!("{node} of {} {fault} ({error})", self.service_of(node).name);
             return Err(Box::new(Failure::unrecovered(
                 Some(node),
                 "stay up",
@@ -195,6 +251,6 @@ impl Cluster {
                 sentence,
             )));
         }
-        Ok(None)
+        Ok(stable.and_then(|(life, _)| life.failing_since.map(|_| life.started)))
     }
 }
