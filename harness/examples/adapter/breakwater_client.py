@@ -16,8 +16,10 @@
     serve(MyClient)
 
 A method returns its result; a write that has no result returns nothing. Raise `Refused` if an
-operation surely had no effect. After any other exception the outcome of a write is unknown, and
-the next request gets a new client. The same class works with `concurrent = true`.
+operation surely had no effect, and `AnsweredNo` if that refusal is a correct answer. After any
+other exception the outcome of a write is unknown, and the next request gets a new client.
+
+With `concurrent = true`, instances run in parallel threads, so protect any state that they share.
 """
 
 import contextlib
@@ -38,7 +40,7 @@ class Refused(Exception):
 
 
 class AnsweredNo(Refused):
-    """The refusal is a correct answer, as for a `cas` that finds another value."""
+    """A correct answer, such as a `cas` that finds another value, or a transaction conflict."""
 
 
 class Status(TypedDict, total=False):

@@ -1,10 +1,13 @@
-"""The client program: one method for each operation. `breakwater_client.py` does the rest."""
+"""The client program: one method for each operation. `breakwater_client.py` does the rest.
+
+One process serves many clients at once, each with its own instance of the class.
+"""
 
 import json
 import socket
 from typing import Any
 
-from breakwater_client import Client, Refused, Status, serve
+from breakwater_client import AnsweredNo, Client, Refused, Status, serve
 
 
 class StoreClient(Client):
@@ -20,6 +23,9 @@ class StoreClient(Client):
         if not line:
             raise ConnectionError("the connection was lost")
         answer = json.loads(line)
+        if answer.get("conflict"):
+            # A correct "no", such as a failed cas or a transaction conflict, counts as served.
+            raise AnsweredNo(answer["reason"])
         if answer["result"] == "refused":
             raise Refused(answer["reason"])
         if answer["result"] == "unknown":

@@ -4,14 +4,15 @@ The primary keeps the data on its disk. The other nodes forward requests to it.
 
 Each request and each answer is a line of JSON:
 
-    {"command": "role"}                                     the value is "primary" or "proxy"
+    {"command": "role"}                                       the value is "primary" or "proxy"
     {"command": "get", "key": 7}
     {"command": "set", "key": 7, "value": 3}
     {"command": "cas", "key": 7, "expected": 3, "value": 4}
 
     {"result": "ok", "value": 3}
-    {"result": "refused", "reason": "..."}                  the request had no effect
-    {"result": "unknown", "reason": "..."}                  the request may have had its effect
+    {"result": "refused", "reason": "..."}                    the request had no effect
+    {"result": "refused", "reason": "...", "conflict": true}  the same, because of the key's value
+    {"result": "unknown", "reason": "..."}                    the request may have had its effect
 """
 
 import contextlib
@@ -95,7 +96,7 @@ class Primary:
             if request["command"] == "get":
                 return {"result": "ok", "value": current}
             if request["command"] == "cas" and current != request["expected"]:
-                return {"result": "refused", "reason": "the key has another value"}
+                return {"result": "refused", "reason": "it has another value", "conflict": True}
             entry = encode([key, request["value"]])
             for path in self.paths:
                 write_and_sync(path, "ab", checksum(entry) + entry)

@@ -67,9 +67,11 @@ const SHORT_START: Edit = (ADAPTER, "[node]\n", "[node]\nstart-timeout = \"8s\"\
 pub(crate) fn edited_example(edits: &[Edit]) -> TestFolder {
     let dir = TestFolder::new();
     dir.expect_run(0, &["init"]);
+    let mut edits = edits.to_vec();
     if edits.iter().any(|(file, ..)| *file == CLIENT) {
         fs::write(dir.path().join(CLIENT), include_str!("plain_client.py"))
             .expect("the folder is ours");
+        edits.push((ADAPTER, "concurrent = true\n", ""));
     }
     for (file, old, new) in edits {
         let path = dir.path().join(file);

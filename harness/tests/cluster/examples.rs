@@ -178,5 +178,6 @@ fn a_concurrent_client_outlives_timeouts() {
     dir.expect_run(0, &Vec::from_iter(options.split(' ').chain(["--step=1s for 2s: pause all"])));
     let run = dir.only_run();
     assert!(run.text("history.jsonl").contains("no answer in time"));
+    assert!(run.text("history.jsonl").contains("answered no: "));
     assert_eq!(run.text("clients.log").matches("started").count(), 1);
 }

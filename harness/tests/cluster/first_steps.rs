@@ -323,6 +323,13 @@ fn the_client_works(language: &str) {
     assert!(unbuilt.stdout.contains("client.run"), "{}", unbuilt.stdout);
     user.expect(0, build);
     user.expect(0, doctor);
+    // The pause makes requests overlap and time out, so that clients are closed and replaced.
+    let run = "breakwater run --adapter 'my system/adapter.toml' --workload cas-register --nodes 1 \
+        --keys 1 --rate 50 --time-limit 3s --seed 1 --faults none --operation-timeout 500ms \
+        --step '1s for 1s: pause all'";
+    user.expect(0, run);
+    let history = fs::read_to_string(user.dir.path().join("home/results/latest/history.jsonl"));
+    assert!(history.expect("a run was made").contains("answered no: "));
 }
 
 fn printed_commands_of_run_work() {
