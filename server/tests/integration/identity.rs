@@ -32,6 +32,8 @@ async fn grown(nodes: u64, key: &'static str) -> Cluster {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_joined_node_at_a_reused_address_refuses_the_other_cluster() {
     let (mut own, mut other) = tokio::join!(grown(3, "own"), grown(3, "other"));
+    // A leader has stored the state of its group, which a node that has just joined may lack.
+    own.lead(GroupId(0), 3).await;
     for node in 1..=3 {
         own.stop(node).await;
     }
