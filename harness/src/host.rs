@@ -107,6 +107,24 @@ pub(crate) fn cpu_time() -> std::time::Duration {
     std::time::Duration::from_micros(times.map(|time| time.num_microseconds().unsigned_abs()).sum())
 }
 
+/// The CPU time of a running process and of its descendants, also of those that have ended. A process
+/// that `is_left_out` does not count, and neither do its descendants.
+pub(crate) fn cpu_time_of_tree(process: u32, is_left_out: fn(u32) -> bool) -> std::time::Duration {
+    /// USER_HZ is 100 on all architectures that Breakwater supports.
+    const MILLISECONDS_PER_TICK: u64 = 10;
+    let mut ticks = 0;
+    let mut processes = vec![process];
+    while let Some(process) = processes.pop() {
+        let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
+        // The fields 14 to 17 of proc_pid_stat(5) are utime, stime, cutime and cstime.
+        let fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace();
+        ticks += fields.skip(11).take(4).flat_map(str::parse::<u64>).sum::<u64>();
+        let children = threads(process).into_iter().flat_map(|thread| children(&thread));
+        processes.extend(children.filter(|child| !is_left_out(*child)));
+    }
+    std::time::Duration::from_millis(ticks * MILLISECONDS_PER_TICK)
+}
+
 /// The folders in /proc of the threads of a process; empty if it has ended.
 pub(crate) fn threads(process: u32) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten();

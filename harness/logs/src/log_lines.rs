@@ -35,6 +35,12 @@ pub fn last(log: &Path, count: usize) -> impl Iterator<Item = Line> + use<> {
     Lines::open(log, Some(count)).into_iter().flatten()
 }
 
+/// Like [`all`], but from the line that begins at `offset` on.
+#[doc(hidden)]
+pub fn since(log: &Path, offset: u64) -> impl Iterator<Item = Line> + use<> {
+    Lines::open_at(log, |_, length| Ok(offset.min(length))).into_iter().flatten()
+}
+
 struct Lines {
     reader: BufReader<io::Take<File>>,
     offset: u64,
@@ -42,10 +48,20 @@ struct Lines {
 
 impl Lines {
     fn open(log: &Path, last: Option<usize>) -> io::Result<Lines> {
+        Lines::open_at(log, |file, length| {
+            last.map_or(Ok(0), |count| start_of_last(file, length, count))
+        })
+    }
+
+    /// `start` gets the file and its length, and returns the offset of the first line.
+    fn open_at(
+        log: &Path,
+        start: impl FnOnce(&mut File, u64) -> io::Result<u64>,
+    ) -> io::Result<Lines> {
         let mut file = File::open(log)?;
         // A node may write faster than its log is read.
         let length = file.metadata()?.len();
-        let offset = last.map_or(Ok(0), |count| start_of_last(&mut file, length, count))?;
+        let offset = start(&mut file, length)?;
         file.seek(SeekFrom::Start(offset))?;
         Ok(Lines { reader: BufReader::with_capacity(BLOCK, file.take(length - offset)), offset })
     }

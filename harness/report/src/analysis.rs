@@ -116,8 +116,9 @@ pub fn judge<'a>(
     };
     let under_load = &operations[..operations.partition_point(is_before)];
 
+    let mut recovery = recovery_check::judge(facts, &measurement, &operations);
+    checks.extend(recovery_check::excuse_starved(&mut recovery, facts, &measurement));
     let verdict = checks.iter().map(|check| check.verdict).max().unwrap_or(Verdict::Unknown);
-    let recovery = recovery_check::judge(facts, &measurement, &operations);
     let mut results = Results {
         format: FORMAT,
         verdict,
@@ -276,6 +277,9 @@ fn setting(run: &RunInfo, facts: &RunFacts, results: &Results, figures: &Figures
         kinds => format!("with {}", words::list(kinds)),
     };
     let stopped = match &facts.proved {
+        Some(proved) if run.options["stop_at_crash"] == true => {
+            format!("; the run ended when {proved}")
+        }
         Some(proved) => format!("; --fail-fast ended the run when {proved}"),
         None if facts.interrupted => "; the run was stopped early".to_owned(),
         None => String::new(),

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use workloads::checker::{Check, Verdict};
 use workloads::history::EventKind;
 
 use crate::figures::{Measurement, Pacing};
@@ -31,12 +32,17 @@ pub(crate) fn judge(
     let Some(probed_from) = facts.final_heal else {
         let reason = match facts.interrupted {
             true => "the run was stopped before the last heal",
+            false if facts.proved.is_some() => "the run ended at its first failure",
             false => "nothing had to be healed",
         };
         return result(RecoveryOutcome::NotMeasured, format!("not measured: {reason}"));
     };
     let Some(time) = time else {
-        let mut summary = format!("not recovered {limit_text} after {origin}");
+        // The wait ends early for a node that has exited for good.
+        let mut summary = match facts.end.saturating_sub(probed_from) < limit {
+            true if !facts.node_findings.is_empty() => format!("not recovered after {origin}"),
+            _ => format!("not recovered {limit_text} after {origin}"),
+        };
         if !facts.unrecovered.is_empty() {
             summary += &format!(": {}", facts.unrecovered.join("; "));
         }
@@ -56,7 +62,17 @@ pub(crate) fn judge(
             return result(RecoveryOutcome::NotRecovered, summary);
         }
     }
-    let since = served_since(last.map_or(probed_from, |last| last.start), operations);
+    let mut since = served_since(last.map_or(probed_from, |last| last.start), operations);
+    let first_fault = faults.iter().map(|fault| fault.start).min().unwrap_or(u64::MAX);
+    let is_baseline = |it: &TimedOperation<'_>| {
+        it.completion.is_some_and(|end| end.kind == EventKind::Ok && end.time < first_fault)
+    };
+    if last.is_some()
+        && measurement.load.pacing != Pacing::Commands
+        && !operations.iter().any(is_baseline)
+    {
+        since += "; nothing succeeded before the first fault, so the speed was not compared";
+    }
     let summary = match last {
         None => format!("the final probes passed {took}; {since}"),
         // Only the probes at the end show whether services work.
@@ -70,6 +86,33 @@ pub(crate) fn judge(
         Some(_) => format!("recovered {took}; {since}"),
     };
     result(RecoveryOutcome::Recovered, summary)
+}
+
+/// Withdraws a missed recovery if the harness was starved during each wait that missed the limit.
+/// Returns the unknown check that stands in its place.
+pub(crate) fn excuse_starved(
+    recovery: &mut Recovery,
+    facts: &RunFacts,
+    measurement: &Measurement<'_>,
+) -> Option<Check> {
+    let load = &measurement.load;
+    let has_missed_at_end = facts.recovery.is_none_or(|time| time > facts.recovery_limit);
+    let at_end = facts.final_heal.filter(|_| has_missed_at_end).map(|heal| heal..facts.end);
+    let outages = measurement.figures.faults.iter().filter_map(|fault| fault.recovery);
+    let late = outages.filter(|outage| outage.at_least > recovery.limit);
+    let mut missed = late.map(|outage| outage.start..outage.start + outage.at_least).chain(at_end);
+    // A crash explains a missed recovery, however busy the machine was.
+    if recovery.outcome != RecoveryOutcome::NotRecovered
+        || !facts.node_findings.is_empty()
+        || !missed.all(|span| load.was_starved(span))
+    {
+        return None;
+    }
+    let reason = Some(load.starvation()?);
+    recovery.outcome = RecoveryOutcome::NotMeasured;
+    let seen =
+        std::mem::replace(&mut recovery.summary, "not measured: the harness was starved".into());
+    Some(Check { reason, ..Check::new("starved", Verdict::Unknown, seen) })
 }
 
 /// Counts the operations that began after this time and succeeded, and names their nodes.

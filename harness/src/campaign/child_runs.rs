@@ -35,6 +35,8 @@ pub(crate) struct ChildRuns {
     /// The original signal mask, which is restored in each child.
     before: SigSet,
     is_stopped: Cell<bool>,
+    /// Pools kill the runs that last beyond this time.
+    pub(super) kill_at: Cell<Option<Instant>>,
 }
 
 /// The reason why a wait ended.
@@ -57,7 +59,13 @@ impl ChildRuns {
             waited,
             before,
             is_stopped: Cell::new(false),
+            kill_at: Cell::new(None),
         })
+    }
+
+    /// Lets pools kill every run that lasts beyond this time; none for no limit.
+    pub(crate) fn set_deadline(&self, deadline: Option<Instant>) {
+        self.kill_at.set(deadline);
     }
 
     /// Whether a wait has ended with a request to stop.

@@ -63,7 +63,12 @@ pub(crate) enum Observed {
         is_about_disks: bool,
     },
     /// The cluster did not get so far that it could be broken.
-    NotMade { reason: String },
+    NotMade {
+        reason: String,
+        /// Whether a node had exited by itself.
+        #[serde(default)]
+        has_crashed: bool,
+    },
 }
 
 impl Control {
@@ -81,7 +86,7 @@ impl Control {
             Observed::OfTemplate { sentence, .. } => sentence.clone(),
             Observed::Missing => "missing: no test command runs apart from the servers".to_owned(),
             Observed::Unnoticed { reason, .. } => format!("unnoticed: {reason}"),
-            Observed::NotMade { reason } => format!("not made: {reason}"),
+            Observed::NotMade { reason, .. } => format!("not made: {reason}"),
         }
     }
 
@@ -130,7 +135,10 @@ pub(crate) fn make(
     let missing = specs.iter().skip(controls.len()).map(|spec| Control {
         workload: spec.workload.clone(),
         setting: String::new(),
-        observed: Observed::NotMade { reason: format!("its process ended ({status}): {tail}") },
+        observed: Observed::NotMade {
+            reason: format!("its process ended ({status}): {tail}"),
+            has_crashed: false,
+        },
     });
     controls.extend(missing);
     if !controls.iter().any(Control::has_failed) {

@@ -15,8 +15,8 @@ use workloads::history::EventKind;
 
 use super::pool::ChildRun;
 use crate::failure::{
-    ASSERTIONS, COMMANDS, Conditions, ENDS, EarlyFailure, Evidence, Failure, Faults, Gap, GapKind,
-    Needs, RECOVERY, START, Signature, judges_history,
+    ASSERTIONS, CLUSTER, COMMANDS, Conditions, ENDS, EarlyFailure, Evidence, Failure, Faults, Gap,
+    GapKind, Needs, RECOVERY, START, STARVED, Signature, judges_history,
 };
 use crate::run::{RunSpec, SETTINGS, combined, failures};
 
@@ -187,6 +187,10 @@ fn gaps(results: &Results) -> Vec<Gap> {
             Verdict::Unknown if is_checker && !had_nothing => GapKind::Undecided,
             // The service that has ended may have crashed.
             Verdict::Unknown if check.name == ENDS => GapKind::Undecided,
+            // Another run cannot show that this cluster had formed, or would have recovered.
+            Verdict::Unknown if [CLUSTER, STARVED].contains(&check.name.as_str()) => {
+                GapKind::Undecided
+            }
             // A stopped run does not wait for final reads that fail.
             Verdict::Unknown if check.name == "final-reads" && results.facts.interrupted => {
                 GapKind::Undecided

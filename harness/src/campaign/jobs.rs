@@ -15,6 +15,7 @@ use super::pool::{ChildRun, Pool, Request};
 use super::run_record::RunRecord;
 use super::running::Running;
 use crate::failure::Evidence;
+use crate::run::sealed_world::spin;
 use crate::run::{RunSpec, judging};
 
 /// Duration of a run besides its time limit: start, last operations, judging.
@@ -133,6 +134,13 @@ pub(crate) fn execute(
 
 fn finish(root: &Path, running: Running, mut run: ChildRun) -> EndedJob {
     let is_cut_off = run.results.is_none();
+    // The tracer reports a hang itself only if a single node has spun.
+    if let Some(((sentence, time), folder)) = running.hang.clone().zip(run.folder.as_deref())
+        && is_cut_off
+        && let Err(error) = spin::record_hang(folder, sentence, time)
+    {
+        platform::output::note(&format!("warning: the hang of a run is not recorded: {error}"));
+    }
     if let Some(folder) = run.folder.as_deref().filter(|folder| is_cut_off && has_load(folder))
         && let Ok(recorded) = RecordedRun::read(folder)
         && let Ok(judged) = judging::judge_recorded(folder, &recorded)

@@ -23,6 +23,8 @@ pub(crate) mod maps;
 mod overruns;
 pub(crate) mod page;
 pub(crate) mod pool;
+mod progress;
+pub(crate) mod rate_probe;
 pub(crate) mod run_record;
 mod running;
 pub(crate) mod seeds;

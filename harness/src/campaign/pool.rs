@@ -293,7 +293,13 @@ impl<'a, T> Pool<'a, T> {
 
     /// Waits until a run may have ended, a stop signal has arrived, or the deadline has passed.
     pub(crate) fn wait(&mut self, deadline: Option<Instant>) -> io::Result<()> {
-        if let WaitEnd::Stop(signal) = self.runs.wait_until(deadline)? {
+        let mut kill_at = self.runs.kill_at.get();
+        if kill_at.take_if(|time| *time <= Instant::now()).is_some() {
+            self.signal(Signal::SIGKILL);
+        }
+        if let WaitEnd::Stop(signal) =
+            self.runs.wait_until(deadline.into_iter().chain(kill_at).min())?
+        {
             for run in self.started.iter_mut().filter(|run| run.end.is_none()) {
                 run.interrupted = true;
             }

@@ -15,7 +15,10 @@ use super::evidence::has_ended;
 use super::folder::now;
 use super::jobs::Job;
 use super::pool::{LATEST, OVERTIME};
+use super::progress::{Progress, Sample};
+use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::process::overtime::EXTRA_LIMITS;
+use crate::run::sealed_world;
 
 /// A stopped run is aborted if it records nothing for this long. A sealed world then tells whether a
 /// node spins.
@@ -24,6 +27,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 const FINISHING: Duration = Duration::from_secs(150);
 /// Time from the abort to SIGKILL, unless the run is judging its history.
 const ABORTING: Duration = Duration::from_secs(10);
+/// Time between the two signals that stop and abort a run. A quicker second signal would be ignored.
+const SIGNAL_GAP: Duration = Duration::from_secs(1);
 /// A tracer takes a pause of two minutes for a thread that never stops, so it gets a turn before that.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 
@@ -41,6 +46,9 @@ pub(super) struct Running {
     recorded: (u64, Duration),
     /// Whether it was stopped because the budget was used up.
     pub(super) is_late: bool,
+    progress: Progress,
+    /// If it burns CPU time without progress: a sentence about that, and the virtual time.
+    pub(super) hang: Option<(String, Duration)>,
 }
 
 impl Running {
@@ -55,7 +63,24 @@ impl Running {
             aborted: None,
             recorded: (u64::MAX, Duration::ZERO),
             is_late: false,
+            progress: Progress::default(),
+            hang: None,
         }
+    }
+
+    /// Updates [`Running::hang`] of a simulated run. A real run needs no such rule, because its
+    /// limits count real time.
+    fn look_for_hang(&mut self, child: &Child) {
+        // Clients that restart during an outage burn CPU time too, which says nothing about the system.
+        let cpu = || crate::host::cpu_time_of_tree(child.id(), sealed_world::is_harness_inside);
+        let sample = Sample::read(&self.out.join(LATEST), cpu);
+        // One test command may compute for minutes before it succeeds.
+        let has_operations = || {
+            ResolvedRun::resolve(self.job.spec.clone())
+                .is_ok_and(|run| !run.description().has_own_load())
+        };
+        let hang = sample.and_then(|sample| Some((self.progress.stuck(sample)?, sample.time)));
+        self.hang = hang.filter(|_| has_operations());
     }
 
     /// Whether its cluster has missed a limit, and is getting more time.
@@ -81,6 +106,9 @@ impl Running {
         if self.paused_at.is_some() {
             return;
         }
+        if self.job.spec.is_sealed() && self.aborted.is_none() {
+            self.look_for_hang(child);
+        }
         let age = self.began.elapsed();
         let Job { name, seed, spec, is_short, .. } = &self.job;
         let Some(stopped) = self.stopped else {
@@ -89,7 +117,7 @@ impl Running {
                     "the budget is used up: the run {name}, seed {seed} ends its faults and finishes"
                 ));
             }
-            if is_late || *is_short && age >= overrun {
+            if is_late || self.hang.is_some() || *is_short && age >= overrun {
                 self.is_late = is_late;
                 self.stopped = Some(age);
                 pass_on(child, Signal::SIGTERM);
@@ -110,7 +138,10 @@ impl Running {
         let is_stuck = age >= self.recorded.1 + SILENCE_MAX && (spec.is_sealed() || size == 0);
         match self.aborted {
             Some(aborted) if age >= aborted + ABORTING + judging => pass_on(child, Signal::SIGKILL),
-            None if age >= end || is_stuck => {
+            None if age >= end
+                || is_stuck
+                || self.hang.is_some() && age >= stopped + SIGNAL_GAP =>
+            {
                 output::note(&format!(
                     "the run {name}, seed {seed} does not finish, and is aborted"
                 ));

@@ -20,7 +20,7 @@ use crate::campaign::pool::NotMade;
 pub use crate::compat::cli::*;
 use crate::run::RunSpec;
 use crate::run::prepare::moved;
-use crate::scenario;
+use crate::run::spec::adapter_options;
 use crate::usage::BadUsage;
 
 /// Tests distributed systems: runs a cluster, injects faults, and checks what its clients saw.
@@ -49,7 +49,12 @@ pub(crate) fn command() -> clap::Command {
 fn parse(arguments: Vec<OsString>) -> Result<Subcommand, clap::Error> {
     let matches = help::with_grouped_commands(command()).try_get_matches_from(arguments)?;
     let CommandLine { subcommand, run } = CommandLine::from_arg_matches(&matches)?;
-    Ok(subcommand.unwrap_or(Subcommand::Run(Box::new(run))))
+    let mut subcommand = subcommand.unwrap_or(Subcommand::Run(Box::new(run)));
+    if let Subcommand::Run(spec) = &mut subcommand {
+        let source = matches.subcommand_matches("run").unwrap_or(&matches).value_source("rate");
+        spec.lacks_rate = source == Some(clap::parser::ValueSource::DefaultValue);
+    }
+    Ok(subcommand)
 }
 
 /// Runs the command line and returns the exit code of the process.
@@ -66,7 +71,7 @@ pub fn main() -> i32 {
         return server::cli::main();
     }
     let given = moved::with_own_description(std::env::args_os().collect());
-    let arguments = match scenario::expand(given) {
+    let arguments = match adapter_options::expand(given) {
         Ok(arguments) => arguments,
         Err(error) => return reported(&crate::usage::bad_usage(error)),
     };

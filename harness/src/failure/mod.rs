@@ -22,6 +22,7 @@ pub(crate) use self::signature::{ANY, SIGNALLED, Signature, without_numbers};
 
 /// The checks whose failures are no anomalies of a history.
 pub(crate) const ASSERTIONS: &str = report::assertions::NAME;
+pub(crate) const CLUSTER: &str = "cluster";
 pub(crate) const COMMANDS: &str = "commands";
 pub(crate) const CRASH: &str = "crash";
 pub(crate) const ENDS: &str = "ends";
@@ -29,6 +30,7 @@ pub(crate) const RECOVERY: &str = "recovery";
 pub(crate) const REPLICAS: &str = "replicas";
 pub(crate) const SPIN: &str = "progress";
 pub(crate) const START: &str = "start";
+pub(crate) const STARVED: &str = "starved";
 pub(crate) const TERMS: &str = "terms";
 
 /// The first request to a node that should have recovered.
@@ -46,7 +48,9 @@ pub(crate) const VANISHED_WRITE: &str = "vanished-write";
 /// Whether the check of this name judges the history of a workload. A custom checker may have any name,
 /// so the checks of the run itself are listed.
 pub(crate) fn judges_history(check: &str) -> bool {
-    const OF_THE_RUN: [&str; 15] = [
+    const OF_THE_RUN: [&str; 17] = [
+        CLUSTER,
+        STARVED,
         ENDS,
         ASSERTIONS,
         COMMANDS,

@@ -9,7 +9,7 @@ use super::findings::suspicion;
 use super::item::{Conclusion, Item, Kind, Note};
 use super::judge::Judge;
 use crate::campaign::shards::Merged;
-use crate::failure::RECOVERY;
+use crate::failure::{CRASH, RECOVERY};
 use crate::findings::green::RETRIES_MAX;
 
 /// Most cases that a sentence names.
@@ -28,7 +28,8 @@ impl Judge {
             Vec::from_iter(open.into_iter().map(|(number, finding)| of_finding(number, finding)));
         let has_findings = !items.is_empty();
         items.extend(self.untested.items());
-        items.extend(self.controls.items(&self.untested));
+        let has_crash = items.iter().flat_map(|item| &item.failures).any(|it| it.check == CRASH);
+        items.extend(self.controls.items(&self.untested, has_crash));
         // Otherwise one item says that accepted failures have spoiled every run.
         if self.acceptance.lost_runs < self.runs || self.has_valid_run() {
             items.extend(self.subjects_without_verdict(has_findings));

@@ -108,8 +108,14 @@ impl Controls {
         }
     }
 
-    pub(super) fn items(&self, untested: &Untested) -> impl Iterator<Item = Item> {
-        self.0.iter().filter(|control| !has_passed(control)).filter_map(|control| {
+    /// An item for each control that has not passed. A control whose node crashed has none if a
+    /// finding `has_crash`, because that item would blame the control for the same defect.
+    pub(super) fn items(&self, untested: &Untested, has_crash: bool) -> impl Iterator<Item = Item> {
+        let is_news = move |control: &&Control| match control.observed {
+            Observed::NotMade { has_crashed: true, .. } => !has_crash,
+            _ => !has_passed(control),
+        };
+        self.0.iter().filter(is_news).filter_map(|control| {
             let remedy =
                 control.hint().unwrap_or("`doctor --adapter FILE` names the part that fails");
             untested.gap(&format!("control:{}", control.workload), title(control), remedy)

@@ -22,7 +22,9 @@ pub(crate) const GRACE: Duration = Duration::from_secs(30);
 pub(crate) const EXPLAINING_MIN: Duration = Duration::from_secs(60);
 /// Time after the budget for the runs on which the exit code depends, in runs and at least.
 const DECIDING_RUNS: u32 = 8;
-const DECIDING_MIN: Duration = Duration::from_secs(300);
+pub(crate) const DECIDING_MIN: Duration = Duration::from_secs(300);
+/// Time after [`Driver::finish_by`] at which the last experiments and explanations are killed.
+const OVERSHOOT: Duration = Duration::from_secs(5);
 /// Most further runs for a test command that has not run. A run has only one of several final checks.
 const DRAWS_MAX: u32 = 24;
 
@@ -64,6 +66,8 @@ pub(crate) struct Driver<'a> {
     longest: Duration,
     /// The time up to which the judge has counted.
     counted: Instant,
+    /// The time by which all retries, experiments and explanations must end, if there is one.
+    pub(crate) finish_by: Option<Instant>,
 }
 
 impl<'a> Driver<'a> {
@@ -83,6 +87,7 @@ impl<'a> Driver<'a> {
             grace: GRACE,
             longest: Duration::ZERO,
             counted: Instant::now(),
+            finish_by: None,
         }
     }
 
@@ -152,8 +157,13 @@ impl<'a> Driver<'a> {
         budget: Duration,
         spare: Duration,
     ) -> anyhow::Result<()> {
+        let left = self
+            .finish_by
+            .map_or(Duration::MAX, |end| end.saturating_duration_since(Instant::now()));
+        let budget = budget.min(left);
         let end = Instant::now() + budget;
-        let experiments = Instant::now() + spare.max(budget * 3 / 4);
+        let experiments = Instant::now() + spare.max(budget * 3 / 4).min(left);
+        self.runs.set_deadline(self.finish_by.map(|end| end + OVERSHOOT));
         let mut limits = self.deciding_limits();
         limits.deadline = limits.deadline.max(Some(experiments));
         let deadlines = Deadlines { experiments, suspects: limits.deadline.unwrap_or(experiments) };
@@ -169,7 +179,8 @@ impl<'a> Driver<'a> {
     }
 
     fn deciding_limits(&self) -> Limits {
-        let deadline = Some(Instant::now() + (self.longest * DECIDING_RUNS).max(DECIDING_MIN));
+        let enough = Instant::now() + (self.longest * DECIDING_RUNS).max(DECIDING_MIN);
+        let deadline = Some(self.finish_by.map_or(enough, |end| end.min(enough)));
         Limits { jobs: self.jobs, deadline, grace: Some(self.grace), reruns: 0 }
     }
 

@@ -137,7 +137,7 @@ fn a_gap_of_one_shard_fails_the_night_until_the_line_that_it_names_waives_it() {
     for shard in [
         weak,
         with_control(Observed::Missing),
-        with_control(Observed::NotMade { reason: String::new() }),
+        with_control(Observed::NotMade { has_crashed: false, reason: String::new() }),
     ] {
         for [mut whole, other] in [[shard.clone(), passed.clone()], [passed.clone(), shard]] {
             whole.join(other);

@@ -46,7 +46,11 @@ pub(super) fn refusal(description: &Adapter, workloads: &[&Workload]) -> Option<
     })
 }
 
-fn reason_to_run_alone(description: &Adapter, workload: &Workload) -> Option<&'static str> {
+/// A workload with such a reason also cannot be moved to other keys.
+pub(super) fn reason_to_run_alone(
+    description: &Adapter,
+    workload: &Workload,
+) -> Option<&'static str> {
     if description.has_own_load() {
         Some("one run uses one test template")
     } else if description.uses_option("workload") {

@@ -51,11 +51,16 @@ impl Options {
         self.values.retain(|name, value| is_kept(name, text(value)));
     }
 
-    /// Gives the scenario of a run that an earlier release recorded the behaviour that it had then. Runs
-    /// write all options, also those that people leave out, so only such a file lacks a newer one.
+    /// Whether a run has written these options. Runs write all options, also those that people leave out.
+    pub(crate) fn is_recorded(&self) -> bool {
+        ["check-time-budget", "fabric"].iter().all(|name| self.values.contains_key(*name))
+    }
+
+    /// Gives the scenario of a run that an earlier release recorded the behaviour that it had then.
+    /// Only such a recorded scenario lacks a newer option.
     pub(super) fn keep_earlier_defaults(&mut self) {
         let has = |name: &str| self.values.contains_key(name);
-        let is_recorded = has("check-time-budget") && has("fabric");
+        let is_recorded = self.is_recorded();
         let [has_spares, has_first_start] = ["spares", "first-start"].map(has);
         if is_recorded && !has_spares {
             self.set("spares", "none");

@@ -1,9 +1,10 @@
 //! The knowledge of a search from all its runs so far.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use nemesis::fault::ClusterShape;
-use nemesis::sequence::postponement;
+use nemesis::sequence::{EPISODE_GAP, postponement};
 use rand::RngExt;
 use rand::seq::IndexedMutRandom;
 use rand_chacha::ChaCha8Rng;
@@ -23,7 +24,7 @@ use super::space::Space;
 use super::steering::{Seen, Steering};
 use super::storms::Storms;
 use super::strategy::Started;
-use super::switches::{Kind, Pairs};
+use super::switches::{Kind, Pairs, Switch};
 use crate::failure::Failure;
 use crate::night::trial::Trial;
 use crate::scenario::BegunStep;
@@ -57,6 +58,8 @@ pub(super) struct Corpus {
     /// Number of chains of episodes among them, and of those with a long outage.
     pub(super) chains: u64,
     pub(super) outages: u64,
+    /// The kinds of fault that have had a run of their own.
+    pub(super) kinds_tried_alone: BTreeSet<String>,
     pub(super) survey: Survey,
     /// Each command counts anew, because the programs may have changed.
     #[serde(skip)]
@@ -80,6 +83,7 @@ impl Corpus {
         self.coverage.join(other.coverage);
         self.behaviours.extend(other.behaviours);
         self.survey = self.survey.max(other.survey);
+        self.kinds_tried_alone.extend(other.kinds_tried_alone);
         if other.trials > self.trials {
             self.trials = other.trials;
             self.measured = other.measured;
@@ -105,6 +109,7 @@ impl Corpus {
         let trial = &started.trial;
         self.chains += u64::from(trial.spec.episodes && !started.chain.is_storm);
         self.outages += u64::from(started.chain.has_outage);
+        self.kinds_tried_alone.extend(started.chain.only_kind.map(str::to_owned));
         self.survey = started.chain.survey.unwrap_or(self.survey);
         self.pairs.add_planned(&started.chosen());
         for attempt in &started.chain.attempts {
@@ -192,7 +197,8 @@ impl Corpus {
         );
         let seen = failures.iter().map(|failure| {
             let shown = load::shown_operations(space, &trial.spec, &run.events, failure);
-            Seen::new(failure.signature.clone(), shown, &had)
+            let seen = Seen::new(failure.signature.clone(), shown, &had);
+            seen.or_trigger(likely_trigger(failure, &begun, shape))
         });
         // An operation that was refused may still cause a failure.
         self.steering.add_run(&had, &Vec::from_iter(seen.chain(tolerated)));
@@ -236,6 +242,17 @@ impl Corpus {
         parent.weight /= 2.0;
         Some(parent.trial.clone())
     }
+}
+
+/// The fault that has most likely caused a failure: the strongest class of fault in the episode before
+/// the failure, or the last kind of fault there if all were outages.
+fn likely_trigger(failure: &Failure, begun: &[BegunStep], shape: ClusterShape) -> Option<Switch> {
+    let end = failure.span.as_ref().map_or(Duration::MAX, |span| Duration::from_nanos(span.end));
+    let before = || begun.iter().filter(|it| it.time <= end);
+    let last = before().max_by_key(|it| it.time)?;
+    let episode = before().filter(|it| it.time + it.step.length + EPISODE_GAP > last.time);
+    let strongest = episode.filter_map(|it| it.step.class()).max()?;
+    Switch::of_class(strongest).or_else(|| Some(Choice::of(&last.step, shape)?.switch()))
 }
 
 /// The trial with the setup that its run drew, which another seed would not draw.

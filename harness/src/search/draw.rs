@@ -28,6 +28,11 @@ use crate::run::{RunSpec, World, combined};
 const LEFT_OUT_MAX: usize = 24;
 /// The share of the runs that leave out the trigger of an accepted finding.
 const WITHOUT_TRIGGER: f64 = 0.75;
+/// Each of these kinds of fault gets one of the first runs for itself, so that the first findings are small.
+const ORDINARY_FAULTS: [&str; 3] = ["partition", "kill", "pause"];
+/// Few systems promise to survive damaged files, so such faults wait until every other kind of fault has
+/// been tried, but at most for so many runs.
+const DAMAGE_AFTER_RUNS: u64 = 25;
 /// Most workloads of a run, and of a run that is there for its injection points.
 const WORKLOADS_MAX: usize = 4;
 const LEAN_WORKLOADS: usize = 2;
@@ -59,6 +64,7 @@ struct Size {
 
 /// A light load makes faults cheap. Only under a heavy load do queues fill and readers fall behind.
 const LIGHT: Size = Size { length: Duration::from_secs(16), operations: 600.0, is_heavy: false };
+const SHORT: Size = Size { length: Duration::from_secs(8), operations: 300.0, is_heavy: false };
 const HEAVY: Size = Size { length: Duration::from_secs(6), operations: 1_500.0, is_heavy: true };
 const REAL: Size = Size { length: Duration::from_secs(14), operations: 5_000.0, is_heavy: true };
 
@@ -156,9 +162,12 @@ impl<'a> Draw<'a> {
                     .all(|switch| chooser.allows(&switch))
                 && parent.is_none_or(|parent| parent.kinds().contains(kind))
         });
+        self.postpone_faults(purpose, &mut usable);
         let sizes = match purpose {
+            Purpose::OneKind(_) => vec![SHORT.offer(1.0)],
+            _ if self.has_costly_clients() => vec![SHORT.offer(1.0)],
             // Client programs make a heavy load cost about as much as in a sealed run.
-            _ if world == World::Real && space.description.has_process_per_client() => {
+            _ if world == World::Real && space.has_client_program() => {
                 vec![LIGHT.offer(3.0), REAL.offer(1.0)]
             }
             _ if world == World::Real => vec![REAL.offer(1.0)],
@@ -185,6 +194,7 @@ impl<'a> Draw<'a> {
         }
         match purpose {
             Purpose::Storm(_) => storms::set_times(&mut trial.spec, space, &corpus.measured),
+            Purpose::OneKind(_) => trial.spec.ending = Ending::None,
             // Only steady operations prove an outage.
             Purpose::Minority(_) => {
                 trial.spec.bursts = false;
@@ -222,6 +232,28 @@ impl<'a> Draw<'a> {
         Started { trial, chain, switches, is_aimed, ..Started::default() }
     }
 
+    /// Whether each client is a process that takes long to start. Runs then have as few clients as
+    /// possible, because otherwise their starts would take most of the budget.
+    fn has_costly_clients(&self) -> bool {
+        self.plan.space.description.has_process_per_client() && self.corpus.measured.is_costly()
+    }
+
+    /// Takes the faults out of `usable` whose turn has not come yet.
+    fn postpone_faults(&self, purpose: Purpose<'_>, usable: &mut Vec<&'static str>) {
+        let is_damage = |kind: &str| FaultClass::of(kind) == Some(FaultClass::DamagedFile);
+        let is_untried = |kind: &&'static str| {
+            let choices = [Choice::Plain(kind), Choice::Staged(kind)];
+            !is_damage(kind) && choices.iter().all(|it| self.corpus.pairs.is_untried(&it.switch()))
+        };
+        match purpose {
+            Purpose::OneKind(kind) if usable.contains(&kind) => *usable = vec![kind],
+            _ if self.corpus.trials <= DAMAGE_AFTER_RUNS && usable.iter().any(is_untried) => {
+                usable.retain(|kind| !is_damage(kind));
+            }
+            _ => {}
+        }
+    }
+
     /// TCP, and many systems, double the pause between retries. After an outage of 65 s, the next
     /// retry can therefore be 65 s away, and the recovery begins only then.
     fn recovery_limit(&self, spec: &RunSpec) -> Duration {
@@ -239,12 +271,16 @@ impl<'a> Draw<'a> {
     fn purpose(&self, rng: &mut ChaCha8Rng) -> Purpose<'a> {
         let corpus = self.corpus;
         let outage = Duration::from_secs(OUTAGES[corpus.outages as usize % OUTAGES.len()]);
-        let measures_failover = corpus.measured.lacks_failover() && corpus.outages < 2;
+        let measures_failover = self.plan.space.description.has_failover()
+            && corpus.measured.lacks_failover()
+            && corpus.outages < 2;
         let is_outage_due =
             measures_failover || corpus.chains >= FIRST_OUTAGE + corpus.outages * OUTAGE_EVERY;
         let is_storm_due = self.world == World::Sealed
             && self.parent.is_none()
             && self.plan.has(Technique::Storms)
+            // The short timeouts of a storm replace its client processes all the time.
+            && !self.has_costly_clients()
             && corpus.storms.are_due(&corpus.measured);
         let mut limits = self.plan.space.failover_limits.iter().cycle();
         let limit = limits.nth((corpus.chains / MINORITY_EVERY) as usize).filter(|limit| {
@@ -252,6 +288,15 @@ impl<'a> Draw<'a> {
         });
         if let Some(limit) = limit.filter(|_| self.unjudged.is_none()) {
             return Purpose::Minority(limit);
+        }
+        let kinds = self.plan.space.faults(self.world);
+        let is_due =
+            |kind: &&str| kinds.contains(kind) && !corpus.kinds_tried_alone.contains(*kind);
+        if let Some(kind) = ORDINARY_FAULTS.into_iter().find(is_due)
+            && self.unjudged.is_none()
+            && self.parent.is_none()
+        {
+            return Purpose::OneKind(kind);
         }
         match self.sites().filter(|_| self.parent.is_none()) {
             _ if self.unjudged.is_some() => Purpose::Verdict,
@@ -285,6 +330,8 @@ impl<'a> Draw<'a> {
             needed: Vec::from_iter(self.unjudged),
             count_max: match purpose {
                 _ if self.unjudged.is_some() || !plan.has(Technique::Workloads) => 1,
+                Purpose::OneKind(_) => 1,
+                _ if self.has_costly_clients() => 1,
                 // Only the clients of a single workload are few enough to have spares.
                 Purpose::Broad | Purpose::Storm(_)
                     if space.description.has_process_per_client() && rng.random_ratio(1, 5) =>
@@ -307,13 +354,13 @@ impl<'a> Draw<'a> {
         let mut spec = wanted.choose(RunSpec::default().world(world).faults("none"), chooser, rng);
         // More keys mean more clients on the node that catches up, but processes are costly.
         let has_few_clients = match space.description.has_process_per_client() {
-            true => rng.random_ratio(7, 8),
+            true => rng.random_ratio(7, 8) || self.has_costly_clients(),
             false => rng.random_ratio(1, 3) && !matches!(purpose, Purpose::CatchUp),
         };
         spec.keys = if has_few_clients { 1 } else { 3 };
         spec.vary_load = rng.random_ratio(1, 3)
             && plan.has(Technique::Workloads)
-            && !matches!(purpose, Purpose::Survey(_) | Purpose::Verdict);
+            && !matches!(purpose, Purpose::OneKind(_) | Purpose::Survey(_) | Purpose::Verdict);
         let local_reads = &space.description.hunt().local_reads;
         if combined::parts(&spec.workload).any(|part| local_reads.iter().any(|name| name == part)) {
             spec.read_mode = ReadMode::Local;
@@ -325,7 +372,7 @@ impl<'a> Draw<'a> {
 
         let trial = Trial::drawn(space.choose(&spec, chooser, rng), space);
         let options = match purpose {
-            Purpose::Survey(_) | Purpose::CatchUp => space.first_options(),
+            Purpose::OneKind(_) | Purpose::Survey(_) | Purpose::CatchUp => space.first_options(),
             Purpose::Windows(first) => first.cause.options.clone(),
             Purpose::Storm(_)
                 if plan.has(Technique::FiveNodes)
@@ -349,7 +396,8 @@ impl<'a> Draw<'a> {
         spec.bursts = !size.is_heavy && spec.is_sealed() && self.plan.has(Technique::Workloads);
         let clients = workloads.iter().map(|workload| workload.clients_per_key).sum::<usize>()
             * usize::from(spec.keys);
-        if space.description.has_process_per_client() && clients > SPARED_PROCESSES_MAX {
+        let has_many = space.description.has_process_per_client() && clients > SPARED_PROCESSES_MAX;
+        if has_many || self.has_costly_clients() {
             spec.spares = SpareClients::None;
             if !space.names("operation-timeout") && !space.names("recovery-limit") {
                 spec.operation_timeout = PROCESS_TIMEOUT;

@@ -1,6 +1,7 @@
 //! The phases of a search: its runs with the simulation beside them, and then the work on its findings.
 
 use std::path::PathBuf;
+use std::time::Instant;
 
 use platform::output;
 use report::exit_code::Exit;
@@ -77,6 +78,7 @@ fn make_runs(hunt: &mut Hunt<'_>, setting: &Setting<'_>) -> anyhow::Result<()> {
     baseline.may_seal &= world != Some(World::Real);
     let triage = Triage::new(folder.to_owned(), [(subject.name(), baseline)].into(), status::print);
     let mut driver = Driver::new(runs, folder, accepted, triage, plan.places.busy());
+    driver.finish_by = Some(budget.finish_by);
     let limits = Limits {
         jobs: plan.places.jobs_max(plan.world),
         deadline: Some(hunt.began + budget.search),
@@ -94,7 +96,7 @@ fn make_runs(hunt: &mut Hunt<'_>, setting: &Setting<'_>) -> anyhow::Result<()> {
         driver.make_up_for_misses(hunt, true)?;
         let (bug, programs) = (hunt.state.bug.clone(), hunt.state.scope.programs.clone());
         for &position in setting.entries {
-            if hunt.is_for_this_shard(position) {
+            if hunt.is_for_this_shard(position) && Instant::now() < budget.finish_by {
                 driver.try_entry(
                     hunt,
                     position,

@@ -27,6 +27,9 @@ const FAILOVER_MAX: Duration = Duration::from_secs(30);
 /// recovery limit is at least as long.
 pub(super) const SLOW_FACTOR: u32 = 3;
 const UNTIMED_ELECTION: Duration = Duration::from_secs(90);
+/// A system is costly if a run of two seconds without faults takes so much CPU time. A healthy run of
+/// most systems takes less than half of that.
+const COSTLY_RUN: Duration = Duration::from_millis(2_500);
 /// The faults that take a leader away without a warning.
 const SILENT_OUTAGES: [&str; 3] = ["partition", "pause", "power-loss"];
 
@@ -78,6 +81,8 @@ pub(super) struct Measured {
     sealed_capacities: Samples,
     /// The cores that a real run used.
     cores: Samples,
+    /// The CPU time of the first preflight run, which is mostly that of starting programs.
+    pub(super) preflight_cpu: Option<Duration>,
 }
 
 fn has_leader(sample: &RoleSample) -> bool {
@@ -261,6 +266,11 @@ impl Measured {
     /// The operations per second that the system serves to one client.
     pub(super) fn rate_of_client(&self) -> Option<f64> {
         self.latencies.median().map(f64::recip)
+    }
+
+    /// Whether the programs of the system or of its clients take long to start.
+    pub(super) fn is_costly(&self) -> bool {
+        self.preflight_cpu.is_some_and(|cpu| cpu >= COSTLY_RUN)
     }
 
     pub(super) fn cores_of_real_run(&self) -> Option<f64> {

@@ -12,7 +12,8 @@ use crate::run::World;
 const REAL_RUNS_PER_CORE: usize = 4;
 /// The part of their cores that real runs may use on average. The rest is for their peaks.
 const UTILISATION: f64 = 0.8;
-/// With one run at a time, sealed runs get so many times the time of real runs.
+/// With one run at a time, sealed runs get so many times the time of real runs. For a costly
+/// system it is the other way round, because its simulation is no faster than real time.
 const SEALED_TIME_FACTOR: u32 = 2;
 
 /// The limit of concurrent runs.
@@ -68,6 +69,7 @@ impl Places {
             Places::Cores(cores) => cores,
             Places::Jobs(jobs) => {
                 let is_real = match jobs {
+                    1 if measured.is_costly() => real.spent < sealed.spent * SEALED_TIME_FACTOR,
                     1 => real.spent * SEALED_TIME_FACTOR < sealed.spent,
                     _ => sealed.running > 0 && real.running < jobs / 2,
                 };

@@ -52,6 +52,9 @@ pub(super) struct Common {
     pub(super) without_operations: Option<String>,
     pub(super) programs: Option<PathBuf>,
     pub(super) upgrade_to: Option<PathBuf>,
+    /// Whether a run ends at its first crash. A run must go on after an accepted crash, or that
+    /// crash would hide the rest of the run.
+    pub(super) stops_at_crash: bool,
 }
 
 impl Common {
@@ -60,6 +63,7 @@ impl Common {
         let mut spec =
             self.subject.iter().fold(trial.spec.clone(), |spec, subject| subject.applied_to(spec));
         spec.bug.clone_from(&self.bug);
+        spec.stop_at_crash = self.stops_at_crash;
         spec.programs.clone_from(&self.programs);
         // Only a fault restarts a node.
         spec.upgrade_to = self.upgrade_to.clone().filter(|_| !trial.kinds().is_empty());

@@ -30,6 +30,7 @@ use crate::run::nodes::cluster::{REPORT_INTERVAL, WAITING};
 use crate::run::prepare::fit::refusal;
 use crate::run::random_seed;
 use crate::run::sealed_world::repetition;
+use crate::run::spec::SpareClients;
 use crate::run::{RunSpec, World};
 use crate::usage::BadUsage;
 
@@ -149,6 +150,12 @@ pub(super) fn run(
 /// A run without faults, with options that the search may draw.
 pub(super) fn trial(plan: &Plan, workload: &str, world: World) -> Trial {
     let spec = RunSpec::default().workload(workload).faults("none").rate(RATE);
+    // Each client may be a process.
+    let spec = if plan.space.description.has_process_per_client() {
+        spec.keys(1).spares(SpareClients::None)
+    } else {
+        spec
+    };
     let spec = plan.space.plain(spec);
     plan.space.with_fewest_nodes(Trial::new(spec.duration(TIME_LIMIT).world(world)))
 }
@@ -250,6 +257,9 @@ fn attempt(
         }
     };
     measured.add_start(&run, &trial.spec);
+    if timeout.is_none() {
+        measured.preflight_cpu = Some(run.cpu);
+    }
     let mut attempt = Attempt::new(command, &run);
     // Services without assertions can still crash.
     attempt.works |= plan.space.description.has_own_load() && attempt.is_made;

@@ -49,6 +49,8 @@ pub(super) struct Budget {
     pub(super) grace: Duration,
     /// Time after the search for its findings.
     pub(super) explaining: Duration,
+    /// The time by which the command ends, with its retries and explanations.
+    pub(super) finish_by: Instant,
     /// CPU time for the search, which then ends sooner.
     pub(super) cpu: Option<Duration>,
     /// Number of findings that are enough.

@@ -304,6 +304,11 @@ impl Space {
         constant
     }
 
+    /// Whether each operation passes through a user's program, which costs more than a built-in client.
+    pub(super) fn has_client_program(&self) -> bool {
+        self.description.protocol().is_none() && !self.description.has_own_load()
+    }
+
     /// Whether the description has values for this option.
     pub(super) fn names(&self, option: &str) -> bool {
         self.options.contains_key(option)

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use platform::output;
 use systems::seed::stream;
@@ -23,13 +24,12 @@ use crate::campaign::shards::{ShardRecord, ShardRun};
 use crate::findings::accepted::{Accepted, LeftOut};
 use crate::findings::expected::EntryReport;
 use crate::night::controls::Controlled;
-use crate::night::driver::{EXPLAINING_MIN, GRACE};
+use crate::night::driver::{DECIDING_MIN, EXPLAINING_MIN, GRACE};
 use crate::night::history::current_commit;
 use crate::night::untested::Untested;
 use crate::run::prepare::subject::Subject;
 use crate::run::process::command_line;
-use crate::run::random_seed;
-use crate::run::{RunSpec, World};
+use crate::run::{RunSpec, World, random_seed};
 use crate::usage::{BadUsage, check_bug};
 
 /// The folder and the state with which a command searches.
@@ -41,6 +41,7 @@ struct Open {
 
 /// Looks for violations until the time is up. Must be called while the process has one thread.
 pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
+    let command_began = Instant::now();
     let earlier = Nights::new(spec.shard.earlier(&spec.out), GROUP)?;
     // Before its state is read. Without a folder, the error of that is the better one.
     let mut lock = spec
@@ -86,6 +87,8 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
     space.narrow(&state.scope)?;
     let applying = leave_out_triggers(&accepted, &mut space, &mut state)?;
     let mut plan = plan(spec, &subject, space, &state)?;
+    plan.common.stops_at_crash =
+        !accepted.has_crash_of(&state.system) && !subject.description.has_own_load();
     preflight::check(&plan)?;
     for remark in subject.description.remarks() {
         output::note(&format!("note: {}", output::one_line(&remark)));
@@ -140,10 +143,18 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
         state.judge.controls.0.clear();
         state.judge.controls.make(&runs, &folder, &group)?;
     }
+    let usual_explaining = (spec.budget / 4).max(EXPLAINING_MIN);
+    let explaining = spec.explain_budget.unwrap_or(usual_explaining);
+    let (search, left) = divide_time(
+        shard.as_ref().map_or(spec.budget, |shard| shard.left_of(spec.budget)),
+        explaining.max(usual_explaining),
+        command_began.elapsed(),
+    );
     let budget = Budget {
-        search: shard.as_ref().map_or(spec.budget, |shard| shard.left_of(spec.budget)),
+        search,
+        finish_by: Instant::now() + left,
         grace: spec.grace.unwrap_or(GRACE),
-        explaining: spec.explain_budget.unwrap_or((spec.budget / 4).max(EXPLAINING_MIN)),
+        explaining,
         cpu: spec.cpu_budget,
         findings: spec.findings.map(usize::from),
     };
@@ -172,6 +183,18 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
         report::files::link_latest(&std::path::absolute(&spec.out)?, run)?;
     }
     Ok(hunted)
+}
+
+/// The time for new runs, and the time until the command must end, once the preflight runs and the
+/// controls have taken `setup`.
+///
+/// The command ends `after` its `budget`, so the setup comes out of the budget, but takes at most half
+/// of it. A command with a small budget may last [`DECIDING_MIN`], because its exit code may depend on
+/// a few more runs.
+fn divide_time(budget: Duration, after: Duration, setup: Duration) -> (Duration, Duration) {
+    let left = (budget + after).max(DECIDING_MIN).saturating_sub(setup);
+    let search = left.saturating_sub(after).clamp(budget / 2, budget);
+    (search, left.max(search + after))
 }
 
 /// Narrows the choices as the entries ask, and begins the report on each entry. Returns the positions of
@@ -355,6 +378,7 @@ fn plan(
             without_operations,
             programs: state.scope.programs.clone(),
             upgrade_to: state.scope.upgrade_to.clone(),
+            stops_at_crash: false,
         },
         without: spec
             .without
@@ -363,4 +387,21 @@ fn plan(
             .chain(spec.unguided.then_some(Technique::Windows))
             .collect(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_setup_comes_out_of_a_budget_that_has_room_for_it() {
+        let seconds = |times: [u64; 3]| {
+            let [budget, after, setup] = times.map(Duration::from_secs);
+            let (search, left) = divide_time(budget, after, setup);
+            [search.as_secs(), left.as_secs()]
+        };
+        assert_eq!(seconds([300, 75, 20]), [280, 355]);
+        assert_eq!(seconds([300, 75, 250]), [150, 225], "a slow system is still searched");
+        assert_eq!(seconds([20, 60, 15]), [20, 285]);
+    }
 }

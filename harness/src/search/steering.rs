@@ -3,7 +3,8 @@
 //! The suspects of a failure are the switches that all runs with that failure had. A new run with all
 //! suspects mostly leaves out one of them, and keeps the rest, because other defects are often near. If
 //! the failure comes again, that switch is no suspect any more. Prime suspects are avoided whatever the
-//! rest of a run is, until the failure comes without them.
+//! rest of a run is. If the failure comes without them, it has a second trigger, which is avoided too.
+//! A failure with more than three triggers probably depends on something else.
 //!
 //! A documented failure that leaves its run valid is avoided only now and then. Another defect may cause
 //! the same failure without its trigger, and would be excused in every run with that trigger.
@@ -21,6 +22,8 @@ use crate::failure::{RECOVERY, Signature};
 
 /// Most failures that are remembered. A system may crash with other words each time.
 const FAILURES_MAX: usize = 200;
+/// Maximum number of triggers that are avoided beside the first trigger of a failure.
+const FURTHER_TRIGGERS_MAX: usize = 2;
 /// The share of the runs that avoid a tolerated failure.
 const TOLERATED_SHARE: f64 = 0.3;
 pub(super) const HARSH_DISKS: &str = "--disk-model=posix";
@@ -32,6 +35,9 @@ struct Known {
     suspects: Switches,
     #[serde(default)]
     prime_suspects: Switches,
+    /// The prime suspects of the runs that had the failure without the first prime suspects.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    further_triggers: Vec<Switches>,
     /// Number of runs with the failure, and of the runs that had all suspects without it.
     failed: u32,
     passed: u32,
@@ -74,6 +80,14 @@ impl Seen {
         Seen { signature, prime_suspects, is_tolerated: false }
     }
 
+    /// Takes this fault as the prime suspect, unless the failure has one already.
+    pub(super) fn or_trigger(mut self, fault: Option<Switch>) -> Seen {
+        if self.prime_suspects.is_empty() {
+            self.prime_suspects.extend(fault);
+        }
+        self
+    }
+
     /// A documented failure that leaves its run valid. Its entry asks for these faults.
     pub(super) fn tolerated(signature: Signature, faults: &BTreeSet<FaultClass>) -> Seen {
         let prime_suspects = faults.iter().copied().filter_map(Switch::of_class).collect();
@@ -99,6 +113,7 @@ impl Steering {
                 Known {
                     suspects: switches.clone(),
                     prime_suspects: failure.prime_suspects.clone(),
+                    further_triggers: Vec::new(),
                     failed: 1,
                     passed: 0,
                     is_tolerated: failure.is_tolerated,
@@ -116,8 +131,15 @@ impl Steering {
     pub(super) fn join(&mut self, other: Steering) {
         join_maps(&mut self.0, other.0, |own, other| {
             own.suspects.retain(|switch| other.suspects.contains(switch));
-            if !own.prime_suspects.is_subset(&other.suspects) {
-                own.prime_suspects.clear();
+            let had = |trigger: &Switches| trigger.is_subset(&other.suspects);
+            if !had(&own.prime_suspects) && !own.further_triggers.iter().any(had) {
+                let has_room = own.further_triggers.len() < FURTHER_TRIGGERS_MAX;
+                if has_room && !other.prime_suspects.is_empty() {
+                    own.further_triggers.push(other.prime_suspects);
+                } else {
+                    own.prime_suspects.clear();
+                    own.further_triggers.clear();
+                }
             }
             own.failed += other.failed;
             own.passed += other.passed;
@@ -133,7 +155,8 @@ impl Steering {
             let share = if known.is_tolerated { TOLERATED_SHARE } else { 1.0 };
             rng.random_bool(recurrence.sqrt() * share)
         };
-        self.0.values().filter(is_avoided).map(Known::trigger).collect()
+        let avoided = self.0.values().filter(is_avoided);
+        avoided.flat_map(|it| [it.trigger()].into_iter().chain(&it.further_triggers)).collect()
     }
 
     pub(super) fn suspects(&self, switch: &Switch) -> bool {

@@ -38,6 +38,9 @@ pub struct Service {
     pub(crate) has_rule_for_end: bool,
     /// The services that its first start waits for.
     pub after: BTreeMap<String, Condition>,
+    /// Whether the first start of its other nodes waits until its first node is ready.
+    #[doc(hidden)]
+    pub waits_for_first: bool,
     /// Whether [`Nodes::check_health`](crate::Nodes::check_health) says anything about its nodes.
     pub has_health_check: bool,
     /// Time in which its nodes must be healthy, or its job done.
@@ -133,6 +136,7 @@ impl Service {
             may_finish: false,
             has_rule_for_end: false,
             after: BTreeMap::new(),
+            waits_for_first: false,
             has_health_check: false,
             start_timeout: START_TIMEOUT,
             exposures: Exposure::ALL.map(|(_, exposure)| exposure).into(),

@@ -95,6 +95,12 @@ pub trait Nodes: Send + Sync {
         Box::pin(async { Ok(()) })
     }
 
+    /// Whether the other `nodes` can join the first node, which is the only one that was started.
+    #[doc(hidden)]
+    fn is_first_node_ready(&self, _nodes: &BTreeMap<NodeId, SocketAddr>) -> BoxFuture<'_, bool> {
+        Box::pin(async { true })
+    }
+
     /// Tells the clients what `cluster.init` has printed.
     #[doc(hidden)]
     fn set_init_output(&self, _output: &str) {}

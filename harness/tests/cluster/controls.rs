@@ -68,7 +68,9 @@ fn a_model_that_accepts_everything() {
         operations = [{ f = "write", value = { unique = true } }, { f = "read", final = true }]
     "#;
     let doctor = |code, further: &str| {
-        let dir = edited_example(&[(ADAPTER, "", &format!("{section}\n{further}\n"))]);
+        // The control starts the cluster a second time, which must also work with nodes that wait.
+        let waits = (ADAPTER, "# wait-for-first", "wait-for-first");
+        let dir = edited_example(&[waits, (ADAPTER, "", &format!("{section}\n{further}\n"))]);
         std::fs::write(dir.path().join("lax.jq"), "null").expect("the folder is ours");
         dir.expect_run(code, &["doctor", "--adapter", ADAPTER, "--workload", "lax"])
     };
@@ -87,7 +89,7 @@ fn a_description_may_keep_no_data() {
 
 fn a_search_does_not_pass() {
     let options = "options = { nodes = [1], workload = ['register'], faults = ['pause'] }";
-    let narrow = (ADAPTER, "options = { nodes = [3] }", options);
+    let narrow = (ADAPTER, "# options = { nodes = [3, 5] }", options);
     let hunt = |dir: &TestFolder, code| {
         let line = "hunt --adapter=adapter.toml --world=real --jobs=1 --time-limit=7s --budget=20s";
         dir.expect_run(code, &line.split(' ').collect::<Vec<_>>())

@@ -115,7 +115,8 @@ pub(crate) fn write_saver(dir: &TestFolder, server: [&str; 2], more: &str) {
          node.start = [{program:?}, 'saver', '{bug}', '{state}', '{{{{ data }}}}', '{{{{ address }}}}', \
          {{ for = 'peer in peers', args = ['{{{{ peer.address }}}}'] }}]\n\
          node.files = [{{ path = 'settings/of/node', text = 'text' }}]\n\
-         client = {{ run = [{program:?}, 'saver'], follow-leader = true }}\n{more}"
+         client = {{ run = [{program:?}, 'saver'], follow-leader = true }}\n\
+         cluster.failover = false\n{more}"
     );
     fs::write(dir.path().join("saver.toml"), adapter).expect("the folder is ours");
 }

@@ -111,14 +111,12 @@ fn recovery_counts_from_the_heal() {
 }
 
 fn service_must_return_to_its_level() {
-    let options = "--rate=60; --time-limit=7s; --recovery-limit=2s; --step=2s for 1s: pause all";
-    let results =
-        recorded_run::results(&run("degrades", options, 3).only_run().0).expect("results");
-    assert!(
-        results.summary.contains("service has not returned to its level"),
-        "{}",
-        results.summary
-    );
+    let options = "--time-limit=7s; --recovery-limit=2s; --step=2s for 1s: pause all";
+    for (script, rate, lack) in [("degrades", 60, "level"), ("slows", 10, "speed")] {
+        let dir = run(script, &format!("{options}; --rate={rate}"), 3);
+        let summary = recorded_run::results(&dir.only_run().0).expect("results").summary;
+        assert!(summary.contains(&format!("service has not returned to its {lack}")), "{summary}");
+    }
 }
 
 /// The server loses all requests for 3 s after the kill, and for 3 s after the heal.

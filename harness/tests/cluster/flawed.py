@@ -4,6 +4,7 @@ import ctypes
 import itertools
 import json
 import os
+import signal
 import socket
 import sys
 import time
@@ -22,6 +23,9 @@ def serve(ip: str, port: str, data: str, switch: str) -> None:
         if switch == "forgets-all":
             registers = {}
         if switch == "stalls-once" and is_restarted and is_first_of_all_runs():
+            switch = "stays-down"
+        if switch == "panics-and-stays-down" and is_restarted:
+            print("thread 'raft' panicked at src/node.rs:7:1:\nterm went back", flush=True)
             switch = "stays-down"
         if switch == "never-starts" or (switch == "panics" and is_restarted):
             sys.exit("the segment has vanished")
@@ -90,6 +94,8 @@ def answer(
         return {"type": "ok", "value": None if forgets else registers.get(key)}
     if function == "cas" and (switch == "no-cas" or registers.get(key) != value[0]):
         return {"type": "fail", "error": "another value"}
+    if switch == "dies-at-a-write":
+        os.kill(os.getpid(), signal.SIGSEGV)
     if not is_restarted and switch == "starts-read-only":
         return {"type": "fail", "error": "read-only"}
     registers[key] = value[1] if function == "cas" else value

@@ -145,7 +145,8 @@ fn with_description(switch: &str, line: &str) -> TestFolder {
 }
 
 fn run(&(_, switch, options, code, texts): &Case) {
-    let dir = with_description(switch, "");
+    let line = if switch == "only-leader-serves" { "cluster.failover = false" } else { "" };
+    let dir = with_description(switch, line);
     let recovery_limit = if code == 0 { "30s" } else { "3s" };
     let arguments = format!(
         "--system=command --adapter=liar.toml --platform=namespaces --workload=set --nodes=3 --keys=1 \

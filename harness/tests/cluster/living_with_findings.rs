@@ -68,10 +68,10 @@ impl Project {
         let project = Project(TestFolder::new());
         project.expect(0, "init", &[]);
         let options = format!(
-            "nodes = [3], rate = [60], keys = [1], workload = ['register'], faults = [{faults}], \
-             recovery-limit = ['3s']"
+            "options = {{ nodes = [3], rate = [60], keys = [1], workload = ['register'], \
+             faults = [{faults}], recovery-limit = ['3s'] }}"
         );
-        project.edit("adapter.toml", "nodes = [3]", &options);
+        project.edit("adapter.toml", "# options = { nodes = [3, 5] }", &options);
         project
     }
 

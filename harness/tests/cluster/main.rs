@@ -25,6 +25,7 @@ mod controls;
 mod costs;
 mod damaged_states;
 mod debugging;
+mod defaults;
 mod described;
 mod disk_bugs;
 mod doctor;
@@ -108,6 +109,7 @@ fn tests() -> Vec<test_runner::Test> {
         scripts::tests(),
         examples::tests(),
         controls::tests(),
+        defaults::tests(),
         doctor::tests(),
         figures::tests(),
         costs::tests(),

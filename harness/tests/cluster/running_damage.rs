@@ -29,6 +29,7 @@ fn run(dir: &TestFolder, world: &str, switch: &str) -> Ended {
         node.start = ["python3", "-S", "{{ here }}/flawed.py", "{{ ip }}", "{{ port }}", "{{ data }}", "{{ 'SWITCH' if node == 'n1' else 'follows' }}"]
         client = { run = ["python3", "-S", "{{ here }}/flawed.py"], follow-leader = true }
         exits.shutdown = 143
+        cluster.failover = false
     "#;
     fs::write(dir.path().join("mine.toml"), description.replace("SWITCH", switch))
         .expect("it is ours");

@@ -8,6 +8,7 @@ Usage: scripted.py IP PORT DATA SCRIPT
   slow-start   after a restart, everything is turned away for 12 s
   loses        requests are never answered from 3 s to 6 s, and from 8 s to 11 s
   degrades     from 3 s on, two of three requests are turned away
+  slows        from 3 s on, each request takes 400 ms
   syncs-N      each write is synced N times
   leaks        each request keeps 1 MiB
   burns        each request computes for a few milliseconds
@@ -60,6 +61,8 @@ class Registers:
             threading.Event().wait()
         if self.script == "degrades" and age >= 3 and next(self.numbers) % 3:
             return UNAVAILABLE
+        if self.script == "slows" and age >= 3:
+            time.sleep(0.4)
         if self.script == "delays":
             time.sleep(0.1 if next(self.numbers) % 4 else 0.2)
         if self.script == "stalls" and 3 <= age < 4:

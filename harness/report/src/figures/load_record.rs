@@ -63,7 +63,7 @@ pub struct LoadRecord {
     /// The due times of the operations that a read replaced, because all nodes were or had been down.
     #[serde(default)]
     pub first_reads: Vec<u64>,
-    /// The starts of the operations that a recovery between episodes added to the load, in order.
+    /// The starts of the operations that a recovery added to the load, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub added: Vec<u64>,
     /// For each client with spares, the numbers of reads and of writes that it sends side by side. Empty
@@ -84,6 +84,11 @@ pub struct LoadRecord {
     pub(crate) moves: Vec<Range<u64>>,
     /// The times in which the harness itself did not run although it had work, in order.
     pub stalls: Vec<Range<u64>>,
+    /// The times in which the harness could not observe the system fairly, in order: the harness and
+    /// its client programs used most of the machine, or the harness did not run for long.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub starved: Vec<Range<u64>>,
     /// The time at which each episode was due; empty without `--episodes`.
     pub episodes: Vec<u64>,
     /// The times at which the harness did an operator's part of a heal, such as starting a node that
@@ -121,6 +126,28 @@ impl LoadRecord {
     /// The part of `span` in which the harness was stalled.
     pub(super) fn stalled(&self, span: Range<u64>) -> u64 {
         overlap(&self.stalls, span)
+    }
+
+    /// The part of `span` in which the harness was starved.
+    pub(crate) fn starved_time(&self, span: Range<u64>) -> u64 {
+        overlap(&self.starved, span)
+    }
+
+    /// Whether the harness was starved for at least half of `span`.
+    pub(crate) fn was_starved(&self, span: Range<u64>) -> bool {
+        2 * self.starved_time(span.clone()) >= span.end.saturating_sub(span.start).max(1)
+    }
+
+    /// A sentence about the starvation of the harness and its remedy; none if it was never starved.
+    pub(crate) fn starvation(&self) -> Option<String> {
+        (!self.starved.is_empty()).then(|| {
+            format!(
+                "the harness was starved for {}, by its own clients or by other programs; lower \
+                 --rate, set `concurrent = true` for a client program, or use a machine with more \
+                 free cores",
+                crate::words::duration(self.starved_time(0..u64::MAX))
+            )
+        })
     }
 
     /// The part of `span` in which the clients were on their way to a new leader.

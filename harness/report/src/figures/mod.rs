@@ -36,6 +36,7 @@ mod phases;
 mod recovery;
 mod released;
 mod rows;
+mod slowdown;
 #[cfg(test)]
 mod tests;
 
@@ -226,7 +227,8 @@ impl<'a> Measurement<'a> {
     }
 }
 
-/// The service that is still below its level at the end of a history, although all faults are healed.
+/// The service that is still below its level, or far slower, at the end of a history, although all
+/// faults are healed. The failures of operations that a recovery has added to the load do not count.
 #[doc(hidden)]
 pub fn shortfall(events: &[Event], faults: &[FaultRecord], load: LoadRecord) -> Option<Shortfall> {
     let heal = faults.iter().filter_map(|fault| fault.healed_time).max()?;
@@ -234,8 +236,11 @@ pub fn shortfall(events: &[Event], faults: &[FaultRecord], load: LoadRecord) -> 
     let facts = RunFacts { end: events.last()?.time, ..RunFacts::default() };
     let recording = Recording::new(&run, &facts, events, faults);
     let load = LoadRecord { end: u64::MAX, ..load };
-    let operations = due::operations(recording, &load, &[]).operations;
+    let mut operations = due::operations(recording, &load, &[]).operations;
+    operations.retain(|it| it.outcome.is_served() || load.added.binary_search(&it.due).is_err());
     let timeline = outages::Timeline::new(&load, &operations);
-    recovery::Recoveries::new(recording, &load, &timeline, outages::first_start(faults))
+    let first_fault = outages::first_start(faults);
+    recovery::Recoveries::new(recording, &load, &timeline, first_fault)
         .shortfall(heal)
+        .or_else(|| slowdown::after_heal(timeline.all(), first_fault, heal))
 }

@@ -300,6 +300,13 @@ impl Accepted {
         own.filter_map(|entry| entry.faults.last().copied()).collect()
     }
 
+    /// Whether an entry accepts a crash of this system.
+    pub(crate) fn has_crash_of(&self, system: &str) -> bool {
+        let own = self.entries.iter().filter(|entry| entry.system == system);
+        let mut failures = own.flat_map(|entry| entry.failures.iter().chain(&entry.consequences));
+        failures.any(|failure| failure.check == crate::failure::CRASH)
+    }
+
     /// Adds the documented behaviour of a system.
     pub(crate) fn and_documented(mut self, description: &Adapter) -> Result<Accepted, BadUsage> {
         self.entries.extend(documented(description)?);

@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 
 use nemesis::FaultClass;
+use report::analysis::COMPLETE;
 
 pub(crate) use self::variations::{Baseline, in_real_world};
 use self::variations::{Variant, Variations};
@@ -24,8 +25,9 @@ use super::accepted::Accepted;
 use super::groups;
 use super::oracle::{Answer, Oracle};
 use crate::campaign::evidence;
-use crate::failure::{Evidence, Failure, Faults, Needs, START, Signature};
+use crate::failure::{CRASH, Evidence, Failure, Faults, Needs, START, Signature};
 use crate::run::RunSpec;
+use crate::run::prepare::fit::refusal;
 
 /// Seeds with which a variant is tried before it counts as passing.
 const TRIES: usize = 3;
@@ -107,7 +109,14 @@ impl Specimen {
     /// The run to make.
     pub(crate) fn spec(&self, Wanted(variant): &Wanted) -> RunSpec {
         let next = || self.variations.spec(variant, self.attempts.get(variant).map_or(0, Vec::len));
-        self.smaller.front().cloned().unwrap_or_else(next)
+        let mut spec = self.smaller.front().cloned().unwrap_or_else(next);
+        // An experiment ends at the failure that it looks for. Only a stale read is certain before the
+        // final reads, and only `register` is checked without a thread that would change a simulation.
+        spec.stop_at_crash = self.oracle.wanted.iter().all(|wanted| wanted.check == CRASH);
+        spec.fail_fast |= self.oracle.wanted.iter().all(Signature::is_stale_read)
+            && spec.workload == "register"
+            && refusal(&spec.clone().fail_fast(true)).is_none();
+        spec
     }
 
     /// Records that run. Returns whether it has failed again, so that its folder is needed.
@@ -129,6 +138,10 @@ impl Specimen {
                 faults: run.conditions.had.faults.clone(),
             }),
             (Answer::Passed, _) => Attempt::Passed,
+            // Another crash has ended the run before it could show the failure.
+            (Answer::Other(_), _) if run.gaps.iter().any(|gap| gap.check == COMPLETE) => {
+                Attempt::NotReached
+            }
             (Answer::Other(_), _) if run.spoilers().next().is_none() => Attempt::Passed,
             _ => Attempt::NotReached,
         };

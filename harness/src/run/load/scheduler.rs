@@ -50,6 +50,9 @@ const BACKLOG_MAX: Duration = Duration::from_secs(1);
 /// Least number of operations per second for each worker after [`Scheduler::resume`].
 const RESUMED_RATE_MIN: f64 = 10.0;
 
+/// A raised rate never sends fewer operations than this within the limit of a recovery.
+const RESUMED_OPERATIONS_MIN: u32 = 100;
+
 /// A worker leaves out its further final reads after so many failures in a row, because each may take
 /// a whole timeout.
 const FINAL_FAILURES_MAX: usize = 4;
@@ -182,6 +185,9 @@ pub struct Scheduler {
     timetable: Option<Timetable>,
     /// The time from which an open recovery lets all clients write.
     writes_from: Duration,
+    /// If [`Scheduler::resume`] has raised the rate above that of the run: the least time between two
+    /// operations of a workload while one of its operations is open.
+    raised_gap: Option<Duration>,
 }
 
 impl Scheduler {
@@ -258,6 +264,7 @@ impl Scheduler {
             pace: None,
             timetable: Some(Timetable::default()),
             writes_from: Duration::MAX,
+            raised_gap: None,
         }
     }
 
@@ -423,8 +430,36 @@ impl Scheduler {
     }
 
     /// Starts operations again after the main phase, until `time_limit` or [`Scheduler::stop`]. A low
-    /// rate is raised, so that it alone cannot prevent a recovery.
+    /// rate is raised, so that it alone cannot prevent a recovery. While an operation is open, the rate
+    /// of the run still holds, because a slow system could not work off a flood of operations.
     pub(crate) fn resume(&mut self, now: Duration, time_limit: Duration) {
+        self.reopen(now, time_limit);
+        for source in &mut self.sources {
+            let least = RESUMED_RATE_MIN * source.workers.len() as f64;
+            source.set_rate(self.options.rate.map(|rate| rate.max(least)));
+            if let Some(rate) = self.options.rate.filter(|rate| *rate < least) {
+                let longest = time_limit.saturating_sub(now) / RESUMED_OPERATIONS_MIN;
+                self.raised_gap = Some(Duration::from_secs_f64(rate.recip()).min(longest));
+            }
+        }
+        self.workers.iter_mut().for_each(|worker| worker.start = now);
+    }
+
+    /// Like [`Scheduler::resume`], but at the rate of the run, so that the service can be compared with
+    /// the service before the first fault.
+    pub(crate) fn resume_at_own_rate(&mut self, now: Duration, time_limit: Duration) {
+        self.reopen(now, time_limit);
+        self.sources.iter_mut().for_each(|source| source.set_rate(self.options.rate));
+        for worker in &mut self.workers {
+            // Workers that all started at once would be a burst that the load never had.
+            if self.raised_gap.is_some() || worker.start < now {
+                worker.start = now + self.sources[worker.source].gap.mul_f64(self.rng.random());
+            }
+        }
+        self.raised_gap = None;
+    }
+
+    fn reopen(&mut self, now: Duration, time_limit: Duration) {
         self.phase = Phase::Main;
         self.load_end = self.load_end.min(now);
         self.options.time_limit = time_limit;
@@ -434,12 +469,9 @@ impl Scheduler {
         self.serve(None, now);
         self.writes_from = now + timeout;
         for source in &mut self.sources {
-            let least = RESUMED_RATE_MIN * source.workers.len() as f64;
-            source.set_rate(self.options.rate.map(|rate| rate.max(least)));
             source.first_reads.give_up_by(now + timeout);
         }
         for worker in &mut self.workers {
-            worker.start = now;
             worker.flows.iter_mut().for_each(|flow| flow.answered(self.sent));
         }
     }
@@ -487,6 +519,7 @@ impl Scheduler {
         record.dropped.clone_from(&self.dropped);
         record.first_reads.clone_from(&self.replaced);
         record.added.clone_from(&self.added);
+        record.added.sort_unstable();
         record.held.clone_from(&self.held);
         record.starts.clone_from(&self.starts);
         if self.workers.iter().any(Worker::has_spares) {
@@ -556,13 +589,25 @@ impl Scheduler {
 
     /// The worker whose next step comes first. Notes if a worker waits for its client to open.
     fn earliest(&mut self, now: Duration, is_waiting: &mut bool) -> Option<(Duration, usize)> {
+        let gates = self.raised_gap.map(|gap| {
+            Vec::from_iter(self.sources.iter().map(|source| {
+                let own = &self.workers[source.workers.clone()];
+                let latest = own.iter().map(|worker| worker.latest).max().unwrap_or_default();
+                if own.iter().any(Worker::has_open_operation) { latest + gap } else { now }
+            }))
+        });
         let mut earliest = None;
         for (index, worker) in
             self.workers.iter_mut().enumerate().filter(|(_, it)| !it.is_blocked())
         {
             let source = &self.sources[worker.source];
             if source.generator.is_ready(index - source.workers.start) {
-                let next = worker.next_time(now).map(|time| (time, index));
+                // Workers that wait at a gate take turns, and are not behind.
+                let (gate, turn) = gates.as_ref().map_or_else(Default::default, |gates| {
+                    worker.start = worker.start.max(now);
+                    (gates[worker.source], worker.latest)
+                });
+                let next = worker.next_time(now, gate).map(|time| (time, turn, index));
                 *is_waiting |= next.is_none();
                 earliest = earliest.into_iter().chain(next).min();
             } else {
@@ -570,7 +615,7 @@ impl Scheduler {
                 worker.start = worker.start.max(now);
             }
         }
-        earliest
+        earliest.map(|(time, _, index)| (time, index))
     }
 
     fn next_final(&mut self, since: Duration, now: Duration) -> Decision {
@@ -604,9 +649,10 @@ impl Scheduler {
         // Uniform over [0, 2 gap): irregular, but with the requested rate.
         let gap = gap.mul_f64(self.rng.random_range(0.0..2.0));
         state.extra = Duration::MAX;
-        if due < state.start {
+        if due < state.start || self.raised_gap.is_some() {
             self.added.push(nanoseconds(due));
-        } else {
+        }
+        if due >= state.start {
             state.start = self.bursts.next_start(due, gap, &mut self.rng);
         }
         Waiting { invocation, due, is_first_read, is_held: false }
@@ -695,6 +741,29 @@ mod tests {
         let time_limit = Duration::from_secs(10);
         let options = SchedulerOptions { concurrency, rate, time_limit, seed: 1 };
         Scheduler::new(options, Box::new(Reads), &[])
+    }
+
+    #[test]
+    fn a_recovery_raises_the_rate_only_for_a_system_that_keeps_up() {
+        // The workers of all operations in the first two seconds of a recovery.
+        let workers = |latency: u64| {
+            let ms = Duration::from_millis;
+            let mut scheduler = scheduler(15, Some(5.0));
+            scheduler.resume(Duration::ZERO, ms(30_000));
+            let (mut sent, mut open) = (Vec::new(), Vec::new());
+            for now in 1..2_000 {
+                for (worker, process, _) in open.extract_if(.., |(_, _, end)| *end == now) {
+                    scheduler.completed(worker, &completion(process, EventKind::Ok), ms(now));
+                }
+                while let Decision::Invoke { worker, process, .. } = scheduler.next(ms(now)) {
+                    open.push((worker, process, now + latency));
+                    sent.push(worker);
+                }
+            }
+            sent
+        };
+        assert!(workers(1).len() > 200);
+        assert_eq!(workers(500), Vec::from_iter(0..10), "five a second, in turns");
     }
 
     #[test]

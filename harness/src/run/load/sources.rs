@@ -11,6 +11,7 @@ use super::bursts::Bursts;
 use super::scheduler::{Pace, Scheduler, SchedulerOptions, Source};
 use super::spares::Spares;
 use super::{own_keys, variety};
+use crate::run::combined;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::read_only;
 
@@ -44,7 +45,10 @@ pub(in crate::run) fn scheduler(
             let seed = stream(stream(run.seed, "variety"), part.workload.name);
             generator = variety::vary(generator, part.workload, effects.clone(), seed);
         }
-        if run.parts.len() > 1 {
+        if spec.rate_probe && combined::reason_to_run_alone(&description, part.workload).is_none() {
+            // State that outlives the probe, as in an external cluster, must not reach the keys of the run.
+            generator = own_keys::separate(generator, run.parts.len() + position);
+        } else if run.parts.len() > 1 {
             generator = own_keys::separate(generator, position);
         }
         let only_read = nodes_of_workers[workers.clone()].iter().map(only_reads).collect();

@@ -122,6 +122,28 @@ fn severity(
     }
 }
 
+/// Reads a growing log, and looks for lines that are a failure under any fault, such as a panic.
+#[derive(Default)]
+pub(in crate::run) struct DefectScanner {
+    reader: FatalLines,
+    /// The offset of the last line that was read.
+    last_line: Option<u64>,
+}
+
+impl DefectScanner {
+    /// Whether the log has got such a line since the last call.
+    pub(in crate::run) fn finds_defect(&mut self, log: &Path, rules: &LogRules) -> bool {
+        let known = self.last_line;
+        let lines = log_lines::since(log, known.unwrap_or_default());
+        lines.filter(|line| Some(line.offset) > known).any(|line| {
+            self.last_line = Some(line.offset);
+            let severity =
+                severity(&line, self.reader.read(&line.text), &Expected::default(), rules);
+            matches!(severity, Some(Severity::Defect))
+        })
+    }
+}
+
 /// Matches `2026-11-22T13:05:01.123456Z ERROR server::driver: ...`. The word ERROR elsewhere in a
 /// line has no meaning.
 fn is_error(line: &str) -> bool {

@@ -455,7 +455,7 @@ impl Cluster {
             || (may_give_up && self.system.gives_up_with(status))
     }
 
-    fn restart(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
+    pub(in crate::run) fn restart(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
         let is_down = |node: &NodeId| {
             matches!(self.platform.process().state(*node), ProcessState::Gone { .. })
         };
@@ -464,6 +464,13 @@ impl Cluster {
         }
         self.killed().insert(node);
         self.start_node(node)
+    }
+
+    /// Kills a node outside of the plan of faults. Its end is no failure.
+    pub(in crate::run) fn kill(&self, node: NodeId) -> Result<(), PlatformError> {
+        self.killed().insert(node);
+        self.with_expected_errors(node, ExpectedErrors::may_have_ended);
+        self.platform.process().kill(node).map(drop)
     }
 
     /// Lets the nodes log errors outside of these parts of their logs.
@@ -556,9 +563,14 @@ impl Cluster {
         act(self.expected_errors.lock().entry(node).or_default())
     }
 
+    /// Writes the output that a node has produced so far to its log.
+    pub(in crate::run) fn flush_log(&self, node: NodeId) {
+        self.platform.process().flush_log(node);
+    }
+
     /// If the length is unknown, errors are expected in no part of the log, or in its whole rest.
     fn log_length(&self, node: NodeId) -> u64 {
-        self.platform.process().flush_log(node);
+        self.flush_log(node);
         std::fs::metadata(self.log(node)).map_or(u64::MAX, |log| log.len())
     }
 

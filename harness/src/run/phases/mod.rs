@@ -6,6 +6,7 @@ pub(crate) mod each_leader;
 pub(crate) mod exercised;
 pub(crate) mod final_reads;
 pub(crate) mod member_lists;
+pub(crate) mod one_cluster;
 pub(crate) mod proof_of_service;
 pub(crate) mod proof_under_load;
 pub(crate) mod recording;

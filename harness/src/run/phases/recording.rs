@@ -40,6 +40,7 @@ use crate::run::process::progress::ProgressPrinter;
 use crate::run::process::stop::Stop;
 use crate::run::records::run_folder::RunFolder;
 use crate::run::spec::{FinalReads, FirstStart};
+use crate::run::watchers::crash_watch::CrashWatch;
 use crate::run::watchers::episode_watch::EpisodeWatch;
 use crate::run::watchers::log_watch::LogWatch;
 use crate::run::watchers::memory_watch::watch_memory;
@@ -205,13 +206,18 @@ pub(in crate::run) async fn record(
         ..RunFacts::default()
     };
     let mut dispatched = Dispatched::default();
-    let main = match &mut episodes {
-        Some(episodes) => {
-            dispatcher.serve_proof(episodes.proof());
-            let main = dispatcher.run_main(&mut nemesis, &mut dispatched);
-            episodes.during(system.as_ref(), cluster, main).await
-        }
-        None => dispatcher.run_main(&mut nemesis, &mut dispatched).await,
+    let mut crash_watch = CrashWatch::new(options, cluster);
+    let main = async {
+        let Some(episodes) = &mut episodes else {
+            return dispatcher.run_main(&mut nemesis, &mut dispatched).await;
+        };
+        dispatcher.serve_proof(episodes.proof());
+        let main = dispatcher.run_main(&mut nemesis, &mut dispatched);
+        episodes.during(system.as_ref(), cluster, main).await
+    };
+    let main = match crash_watch.unless_crashed(main).await {
+        Some(main) => main,
+        None => dispatcher.abandon_main(&mut nemesis, &mut dispatched).await,
     };
     system.end_load();
     if let Err(error) = main {
@@ -249,63 +255,74 @@ pub(in crate::run) async fn record(
     let waited = episodes
         .as_mut()
         .map_or(Some(Duration::ZERO), |episodes| episodes.hand_over(&mut facts, &mut recovery));
-    if description.has_own_load() {
-        let measured = async {
-            if let Some(waited) = waited {
-                recovery::measure_services(
-                    system.as_ref(),
-                    cluster,
-                    options,
-                    waited,
-                    &mut recovery,
-                )
-                .await;
+    let recover = async {
+        if description.has_own_load() {
+            let measured = async {
+                if let Some(waited) = waited {
+                    recovery::measure_services(
+                        system.as_ref(),
+                        cluster,
+                        options,
+                        waited,
+                        &mut recovery,
+                    )
+                    .await;
+                }
+            };
+            let commands =
+                until_stopped(system.as_ref(), &mut stop, dispatcher.await_open_operations());
+            if let ((), Err(error)) = join(measured, commands).await {
+                facts.harness_failures.push(output::chain(&error));
             }
-        };
-        let commands =
-            until_stopped(system.as_ref(), &mut stop, dispatcher.await_open_operations());
-        if let ((), Err(error)) = join(measured, commands).await {
+            facts.interrupted |= stop.requested();
+        } else if let Some(waited) = waited
+            && let Err(error) = recovery::measure(
+                system.as_ref(),
+                cluster,
+                &mut dispatcher,
+                options,
+                waited,
+                facts.harness_failures.is_empty().then_some(&dispatched.faults),
+                &mut recovery,
+            )
+            .await
+        {
             facts.harness_failures.push(output::chain(&error));
         }
-        facts.interrupted |= stop.requested();
-    } else if let Some(waited) = waited
-        && let Err(error) = recovery::measure(
-            system.as_ref(),
-            cluster,
-            &mut dispatcher,
-            options,
-            waited,
-            facts.harness_failures.is_empty().then_some(&dispatched.faults),
-            &mut recovery,
-        )
-        .await
-    {
-        facts.harness_failures.push(output::chain(&error));
-    }
-    if facts.harness_failures.is_empty() {
-        let healed = began + facts.final_heal.map_or(healed, Duration::from_nanos);
-        let waited = recovery::allow_more_time(
-            system.as_ref(),
-            cluster,
-            &mut dispatcher,
-            options,
-            healed,
-            &dispatched.faults,
-            &mut recovery,
-        );
-        facts.harness_failures.extend(waited.await.err().map(|error| output::chain(&error)));
+        if facts.harness_failures.is_empty() {
+            let healed = began + facts.final_heal.map_or(healed, Duration::from_nanos);
+            let waited = recovery::allow_more_time(
+                system.as_ref(),
+                cluster,
+                &mut dispatcher,
+                options,
+                healed,
+                &dispatched.faults,
+                &mut recovery,
+            );
+            facts.harness_failures.extend(waited.await.err().map(|error| output::chain(&error)));
+        }
+    };
+    crash_watch.unless_crashed(recover).await;
+    let mut node_checks = Vec::new();
+    let is_cut_short = crash_watch.crashed.is_some();
+    if let Some(node) = crash_watch.crashed {
+        recovery = recovery::Recovery::new(options);
+        facts.final_heal = None;
+        facts.proved = Some(format!("{node} crashed"));
+        let summary = format!("the run ended at the crash of {node}, without final reads");
+        node_checks.push(Check::new(report::analysis::COMPLETE, Verdict::Unknown, summary));
     }
     if let Some(episodes) = &episodes {
         episodes.name_episode(&mut recovery);
     }
     recovery.note(&mut facts);
-    if let Some(settle) = options.settle() {
+    if let Some(settle) = options.settle().filter(|_| !is_cut_short) {
         // Also after Ctrl-C, because early final reads would look like lost writes.
         tokio::time::sleep(settle).await;
     }
-    let mut node_checks = Vec::new();
     let first_final = dispatcher.events().len() as u64;
-    if facts.harness_failures.is_empty() {
+    if facts.harness_failures.is_empty() && !is_cut_short {
         let read = match facts.recovery {
             // Test commands are not repeated, and may wait for minutes.
             recovery if description.has_own_load() => match recovery.filter(|_| !facts.interrupted)
@@ -359,6 +376,7 @@ pub(in crate::run) async fn record(
         }
     }
     facts.end = began.elapsed().as_nanos() as u64;
+    let starved = resources.as_ref().map(ResourceWatch::starved).unwrap_or_default();
     facts.node_findings = background.leave().await;
     if let Some(resources) = resources
         && let Err(error) = resources.stop().await
@@ -376,6 +394,7 @@ pub(in crate::run) async fn record(
         Err(error) => facts.harness_failures.push(format!("record the times of logs: {error}")),
     }
     let mut load = load_record(&dispatcher, options, cluster, &sequence, began);
+    load.starved = starved;
     // The history may show that any recovery was late, and a busy machine may have caused that too.
     let heals =
         dispatched.faults.iter().filter_map(|fault| fault.healed_time).chain(facts.final_heal);
@@ -403,7 +422,10 @@ pub(in crate::run) async fn record(
             ),
         );
     }
-    let mut replicas = replicas::check(system.as_ref(), &addresses).await;
+    let mut replicas = match is_cut_short {
+        true => None,
+        false => replicas::check(system.as_ref(), &addresses).await,
+    };
     if let Some(compared) = compared {
         replicas = compared.finish(replicas).await;
     }
@@ -413,8 +435,14 @@ pub(in crate::run) async fn record(
     // Replicas that have not caught up cannot be compared, and the recovery names them.
     let is_news = |check: &Check| check.verdict != Verdict::Unknown || facts.recovery.is_some();
     node_checks.extend(replicas.filter(is_news));
-    if let Some(old) = old_versions {
+    if let Some(old) = old_versions.filter(|_| !is_cut_short) {
         node_checks.push(old.check(system.as_ref(), cluster).await);
+    }
+    // This check comes last, because it may kill the leader.
+    if facts.recovery.is_some() && !facts.interrupted && !spec.earlier_release && !spec.rate_probe {
+        let system = system.as_ref();
+        let check = super::one_cluster::check(system, cluster, options, &events, &stop, spec.hold);
+        node_checks.extend(check.await);
     }
     let mut node_failures = recovery.failures;
     node_failures.extend(facts.node_findings.iter().cloned().map(crashes::reported));

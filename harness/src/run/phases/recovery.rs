@@ -2,7 +2,8 @@
 //! from the heal. Within one time limit:
 //!
 //! 1. every node answers the probe of its system;
-//! 2. a write and a read of the workload succeed, and at the end of the run service is back at its level;
+//! 2. a write and a read of the workload succeed, and at the end of the run service is back at its level
+//!    and speed, at the rate of the run;
 //! 3. every replica reaches the position of the most advanced one, where the system tells it;
 //! 4. at the end of the run, every service that was started again stays up.
 
@@ -304,7 +305,13 @@ async fn probe(
                 health => health.err(),
             }
         };
-        wait(serving, refusal, limit, more)
+        async move {
+            tokio::select! {
+                biased;
+                outcome = wait(serving, refusal, limit, more) => outcome,
+                () = until_lost(cluster, node) => Outcome::Refused(refusal().await),
+            }
+        }
     }));
     for (node, outcome) in cluster.nodes().iter().zip(outcomes.await) {
         match outcome {
@@ -319,6 +326,18 @@ async fn probe(
                     format!("{node} does not serve{reason}"),
                 ));
             }
+        }
+    }
+}
+
+/// Returns once it is pointless to wait for a node: it has exited for good, or half of all nodes have.
+/// After fewer exits the other nodes keep their whole limit, because a hang there is another defect.
+async fn until_lost(cluster: &Cluster, node: NodeId) {
+    loop {
+        tokio::time::sleep(COMMAND_INTERVAL).await;
+        let crashed = cluster.crashed_nodes();
+        if crashed.contains(&node) || crashed.len() * 2 >= cluster.nodes().len() {
+            return;
         }
     }
 }

@@ -61,6 +61,21 @@ pub(crate) async fn check(
     Some(check)
 }
 
+/// Whether all nodes tell the same state, which is not their first. False if the system tells no states.
+pub(super) async fn are_equal(system: &dyn System, nodes: &BTreeMap<NodeId, SocketAddr>) -> bool {
+    for _ in 0..ATTEMPTS {
+        let states = read(system, nodes).await;
+        let Some((_, first)) = states.first().filter(|_| states.len() == nodes.len()) else {
+            return false;
+        };
+        if states.iter().all(|(_, it)| it.revision == first.revision && it.keys == first.keys) {
+            return first.revision > 0;
+        }
+        sleep(PAUSE).await;
+    }
+    false
+}
+
 /// Describes the nodes whose state cannot be compared with any other.
 fn left_out(nodes: impl Iterator<Item = NodeId>, states: &States) -> Vec<String> {
     let of_node = |node: NodeId| match states.iter().find(|(other, _)| *other == node) {

@@ -68,6 +68,10 @@ impl Subject {
             crate::run::spec::limit(text)
                 .map_err(|error| BadUsage(format!("{shown}: limit {text:?}: {error}")))?;
         }
+        for (name, value) in description.run_options() {
+            crate::run::spec::adapter_options::check(name, value)
+                .map_err(|error| BadUsage(format!("{shown}: options.{name}: {error}")))?;
+        }
         description.images().map_err(|error| BadUsage(error.to_string()))?;
         description
             .keep_out_of_mounts(out)

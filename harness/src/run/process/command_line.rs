@@ -1,6 +1,7 @@
 //! The command line that repeats a run.
 
 use std::ffi::OsString;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 pub(crate) use report::shell::{PROGRAM, quoted};
@@ -15,9 +16,19 @@ pub(crate) fn embedding() -> Option<(&'static str, &'static str)> {
     IS_EMBEDDED.load(Ordering::Relaxed).then_some((EMBEDDED, "1"))
 }
 
+static CHOSEN_RATE: OnceLock<f64> = OnceLock::new();
+
+/// Adds the rate that this process has chosen to its [`arguments`], so that a repetition has it too.
+pub(crate) fn add_rate(rate: f64) {
+    CHOSEN_RATE.get_or_init(|| rate);
+}
+
 /// The arguments of this process without `--seed` and `--runs`.
 pub fn arguments() -> Vec<OsString> {
-    without_seed_and_runs(std::env::args_os().skip(1))
+    let mut arguments = without_seed_and_runs(std::env::args_os().skip(1));
+    let rate = CHOSEN_RATE.get().map(|rate| ["--rate".into(), rate.to_string().into()]);
+    arguments.extend(rate.into_iter().flatten());
+    arguments
 }
 
 /// The shell command that repeats a run with this seed.

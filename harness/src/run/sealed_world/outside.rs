@@ -382,6 +382,13 @@ fn arguments(options: &ResolvedRun, places: &FixedPlaces) -> anyhow::Result<Vec<
     Ok(arguments)
 }
 
+/// Whether this process of the machine is the harness inside a world. The client programs are its
+/// children, and the nodes are not.
+pub(crate) fn is_harness_inside(process: u32) -> bool {
+    let start = format!("harness\0--scenario\0{}/{INSIDE}\0", sealed::RUN);
+    fs::read(format!("/proc/{process}/cmdline")).is_ok_and(|it| it.starts_with(start.as_bytes()))
+}
+
 /// The environment of all programs. Nothing is taken from this process, so that a run can be
 /// repeated from any shell.
 fn environment(folders: &str, description: &Adapter) -> Vec<(OsString, OsString)> {

@@ -2,6 +2,7 @@
 //! written its last files.
 
 use std::path::Path;
+use std::time::Duration;
 
 use platform::output;
 use report::results::RunFacts;
@@ -23,9 +24,15 @@ pub(super) fn record(folder: &Path, spin: &Spin, ended: &Ended) -> anyhow::Resul
         "{summary} before the first operation: {reason}\nhint: --world real"
     );
 
-    let end = u64::try_from(ended.virtual_time.as_nanos()).unwrap_or(u64::MAX);
+    record_hang(folder, format!("{summary}: {reason}"), ended.virtual_time)
+}
+
+/// Completes the files of a run whose world was aborted at the virtual time `end`, because of the hang
+/// that the sentence describes.
+pub(crate) fn record_hang(folder: &Path, sentence: String, end: Duration) -> anyhow::Result<()> {
+    let end = u64::try_from(end.as_nanos()).unwrap_or(u64::MAX);
     let facts = RunFacts { end, ..RunFacts::default() };
     files::write_json(&folder.join("facts.json"), &facts)?;
-    let check = Check::new(crate::failure::SPIN, Verdict::Invalid, format!("{summary}: {reason}"));
+    let check = Check::new(crate::failure::SPIN, Verdict::Invalid, sentence);
     Ok(files::write_json(&folder.join(recorded_run::NODE_CHECKS), &[check])?)
 }

@@ -125,6 +125,8 @@ pub struct RunArgs {
     #[arg(long)]
     pub keep_quorum: bool,
     /// Operations per second over all clients, 0.001 to 1000000; 0 for as many as the system answers
+    ///
+    /// With --adapter, the default is a rate of at most 250 that the system has served in a short probe.
     #[arg(long, default_value_t = 250.0, allow_negative_numbers = true)]
     pub rate: f64,
     /// Number of clients, up to 10000; 0 for as many as the workload needs, at least one for each node, and

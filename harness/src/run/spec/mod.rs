@@ -7,6 +7,7 @@
 //!
 //! A new option is a field here and a row in `options.rs`.
 
+pub(crate) mod adapter_options;
 mod args;
 mod options;
 mod text;
@@ -131,6 +132,18 @@ pub struct RunSpec {
     /// End the load at this time, without changing anything before it
     #[arg(long, hide = true, value_parser = crate::usage::duration)]
     pub(crate) stop_at: Option<Duration>,
+    /// End the run when a node panics or exits, without waiting for a recovery
+    #[arg(long, hide = true)]
+    pub(crate) stop_at_crash: bool,
+
+    /// Only measure the rate that the system serves, on keys that no other run uses
+    #[arg(long, hide = true)]
+    pub(crate) rate_probe: bool,
+
+    /// Whether neither the command line nor a file that it names gives the rate.
+    #[arg(skip)]
+    pub(crate) lacks_rate: bool,
+
     /// The recovery limit of a cluster that has no leader at --recovery-limit
     #[arg(long, hide = true, value_parser = crate::usage::duration)]
     pub(crate) election_limit: Option<Duration>,
@@ -222,9 +235,12 @@ impl Default for RunSpec {
 }
 
 impl RunSpec {
-    /// A run of the system that this file describes, with the defaults of the command line.
+    /// A run of the system that this file describes, with the `[options]` of the file and the
+    /// defaults of the command line.
     pub fn new(adapter: impl Into<PathBuf>) -> RunSpec {
-        RunSpec::default().adapter(adapter)
+        let adapter = adapter.into();
+        let options = adapter_options::arguments(&adapter);
+        RunSpec::from_arguments(&options).unwrap_or_default().adapter(adapter)
     }
 
     /// The run of a scenario with its options: a file, such as one that `shrink` wrote, or the name

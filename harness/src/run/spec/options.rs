@@ -131,6 +131,8 @@ options! {
     "paced" paced: pub(crate) fn paced(bool);
     "spares" spares: pub(crate) fn spares(SpareClients);
     "stop-at" stop_at: pub(crate) fn stop_at(Duration);
+    "stop-at-crash" stop_at_crash: pub(crate) fn stop_at_crash(bool);
+    "rate-probe" rate_probe: pub(crate) fn rate_probe(bool);
     "election-limit" election_limit: pub(crate) fn election_limit(Duration);
     "role-interval" role_interval: pub(crate) fn role_interval(Duration);
     "full-log" full_log: pub(crate) fn full_log(bool);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::path::PathBuf;
 
 use clap::Parser;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
@@ -36,7 +37,8 @@ impl RunSpec {
         words: impl IntoIterator<Item = impl Into<OsString>>,
     ) -> Result<RunSpec, BadUsage> {
         let line = ["harness".into(), "run".into()].into_iter();
-        let line = scenario::expand(line.chain(words.into_iter().map(Into::into)).collect());
+        let line =
+            super::adapter_options::expand(line.chain(words.into_iter().map(Into::into)).collect());
         RunSpec::from_arguments(&line.map_err(|error| BadUsage(error.to_string()))?[2..])
     }
 
@@ -88,16 +90,24 @@ impl RunSpec {
         Ok(command_line::with_arguments(&words))
     }
 
-    /// The options `first`, and those that differ from their defaults or from those of the scenario.
+    /// The options `first`, and those that a run would not get from its scenario, from its adapter
+    /// file or by default.
     fn words(&self, first: &[&str]) -> Result<Vec<OsString>, BadUsage> {
         self.refuse_seeds_of_steps()?;
-        let base = self.scenario.as_ref().map(RunSpec::from_scenario).transpose()?;
-        let mut base = base.unwrap_or_default();
+        let scenario = self.scenario.as_ref().map(RunSpec::from_scenario).transpose()?;
+        let files = [("--scenario", &self.scenario), ("--adapter", &self.adapter)];
+        let files = files.into_iter().filter_map(|(name, path)| Some([name.into(), path.clone()?]));
+        let mut base = RunSpec::from_words(files.flatten())?;
+        base.adapter = scenario.and_then(|scenario| scenario.args.adapter);
         if base.scenario.take().is_some() {
             // The scenario replaces them.
             base.faults.clone_from(&self.faults);
         }
         let mut names = self.differences(&base);
+        // Without --rate, a run of an adapter file would choose a rate of its own.
+        if self.rate == DEFAULT.rate && base.rate == DEFAULT.rate && self.may_choose_rate() {
+            names.push("rate");
+        }
         names.retain(|name| !first.contains(name));
         names.sort_unstable();
         let mut words = Vec::new();
@@ -121,6 +131,19 @@ impl RunSpec {
             }
         }
         Ok(words)
+    }
+
+    /// Whether a command with the files of this run, and without --rate, may choose its rate. The load
+    /// of a compose file has no rate.
+    fn may_choose_rate(&self) -> bool {
+        let is_compose = |file: &PathBuf| {
+            file.extension().is_some_and(|it| ["yaml", "yml", "json"].iter().any(|own| it == *own))
+        };
+        let has_rate = |file: &PathBuf| {
+            scenario::Scenario::read(file).is_ok_and(|it| it.options.get("rate").is_some())
+        };
+        self.adapter.as_ref().is_some_and(|file| !is_compose(file))
+            && !self.scenario.as_ref().is_some_and(has_rate)
     }
 
     fn refuse_seeds_of_steps(&self) -> Result<(), BadUsage> {
@@ -185,7 +208,7 @@ mod tests {
         --operation-timeout=1500ms --faults=kill \
         --interval=90s --fault-order=swarm --faults-at-once=3 --keep-quorum --disk-model=posix \
         --first-start=unsynced --earlier-release --near=1s --await-recovery --stop-at=1s --election-limit=1s --role-interval=1s \
-        --with-operations=compact --paced --spares=none --warm-up=1s \
+        --stop-at-crash --rate-probe --with-operations=compact --paced --spares=none --warm-up=1s \
         --episodes --ending=power-loss --property=p --judge-as=local --recovery-limit=1s --settle=2s \
         --final-reads=each-leader --compare-every=3s --check-budget=4s --check-memory-budget=1MiB \
         --out=o --json --quiet --keep-data --time-limit=5s --world=sealed --seed=6 --runs=2 \
@@ -253,6 +276,7 @@ mod tests {
             "--disk-model=posix",
             "--faults=kill",
             "--keep-quorum",
+            "--rate=250",
             "--seed=18446744073709551615",
             "--settle=6s",
         ];

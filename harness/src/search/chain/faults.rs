@@ -53,7 +53,7 @@ impl Choice {
         })
     }
 
-    pub(super) fn of(step: &Step, shape: ClusterShape) -> Option<Choice> {
+    pub(in crate::search) fn of(step: &Step, shape: ClusterShape) -> Option<Choice> {
         let spec = step.spec().ok()?;
         Some(match spec.fault(shape, 0).ok()?.length_min() {
             _ if step.fault == COMMAND => Choice::Command(step.variant.clone()?),

@@ -61,6 +61,8 @@ pub(super) const RESTARTS: [&str; 4] = ["restart", "kill", "power-loss", "rollin
 /// The reason for a chain.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Purpose<'a> {
+    /// It is one of the first chains, and has only faults of this ordinary kind, one at a time.
+    OneKind(&'static str),
     /// It goes on with the survey, of which so many episodes are done.
     Survey(usize),
     /// It has windows only, beginning with this one.
@@ -116,6 +118,8 @@ pub(super) struct Chain {
     pub(super) has_outage: bool,
     pub(super) has_catch_up: bool,
     pub(super) is_storm: bool,
+    /// The kind of [`Purpose::OneKind`].
+    pub(super) only_kind: Option<&'static str>,
     /// The state of the survey after it, if it is a part of that.
     pub(super) survey: Option<Survey>,
 }
@@ -163,6 +167,9 @@ impl Episodes<'_> {
         let episode = match (self.outage.take(), self.outline.purpose) {
             (Some(outage), _) => blind::outage(outage, &self.cluster, rng),
             (_, Purpose::Verdict) => blind::single(&mut self.menu, &self.cluster, rng),
+            (_, Purpose::OneKind(_)) => {
+                self.surveyed.pop().or_else(|| blind::single(&mut self.menu, &self.cluster, rng))
+            }
             (_, Purpose::CatchUp) if self.outline.chooser.allows(&Choice::CatchUp.switch()) => {
                 catch_up::draw(&self.cluster, is_sure, rng)
             }
@@ -243,6 +250,11 @@ pub(super) fn draw(trial: &mut Trial, outline: &Outline<'_>, rng: &mut ChaCha8Rn
                 survey::episodes(&episodes.cluster, rng).into_iter().skip(done).rev().collect();
             pause = pause.max(CALM);
         }
+        // The first fault outlasts a failover, so that it also measures the failover.
+        Purpose::OneKind(_) => {
+            let length = episodes.cluster.past_failover(Duration::from_millis(2_500));
+            episodes.surveyed.extend(blind::outage(length, &episodes.cluster, rng));
+        }
         Purpose::Windows(first) => {
             episodes.first = Some(first);
             if first.cause.timing == Timing::Early {
@@ -261,6 +273,7 @@ pub(super) fn draw(trial: &mut Trial, outline: &Outline<'_>, rng: &mut ChaCha8Rn
     let mut chain = Chain {
         has_outage: episodes.outage.is_some(),
         is_storm: matches!(purpose, Purpose::Storm(_)),
+        only_kind: if let Purpose::OneKind(kind) = purpose { Some(kind) } else { None },
         ..Chain::default()
     };
     let mut steps = Vec::new();

@@ -277,7 +277,53 @@ fn one_of_the_first_runs_has_an_outage_of_over_ten_seconds() {
     let longest = |jobs: &[Job]| {
         jobs.iter().flat_map(|job| &job.spec.steps).map(|step| step.length.as_secs()).max()
     };
-    assert!(longest(&jobs[..3]) > Some(10) && longest(&jobs) > Some(60));
+    assert!(longest(&jobs[..4]) > Some(10) && longest(&jobs) > Some(60));
+}
+
+#[test]
+fn the_first_runs_have_one_ordinary_kind_of_fault_each_and_file_damage_comes_last() {
+    let jobs = jobs(described(&mine(""), "").unwrap());
+    for (job, kind) in jobs.chunks(1).zip(["partition", "kill", "pause"]) {
+        assert_eq!(kinds(job), [kind, "none"].into());
+        assert_eq!(job[0].spec.ending, crate::run::spec::Ending::None);
+    }
+    let has_damage = |job: &Job| kinds_of(job).any(|kind| kind == "corrupt-file");
+    let before = kinds(&jobs[..jobs.iter().position(has_damage).unwrap()]);
+    assert!(["power-loss", "disk-full", "disk-error", "loss"].iter().all(|it| before.contains(it)));
+}
+
+#[test]
+fn the_options_of_a_description_hold_unless_the_search_has_choices() {
+    let options =
+        "[options]\nnodes = 4\nkeys = 2\nwithout-operations = 'cas'\nfaults = 'kill,pause'";
+    let space = described(&mine(&format!("{options}\n[hunt.options]\nkeys = [1, 3]")), "").unwrap();
+    assert_eq!(space.without_operations.as_deref(), Some("cas"));
+    let jobs = jobs(space);
+    assert_eq!([values(&jobs, "nodes"), values(&jobs, "keys")].concat(), ["4", "1", "3"]);
+    assert_eq!(kinds(&jobs), ["kill", "pause", "none"].into());
+    for (options, reason) in [("nodes = 0", "options.nodes: invalid"), ("node = 3", "unknown name")]
+    {
+        let refused = described(&mine(&format!("[options]\n{options}")), "").err().unwrap();
+        assert!(refused.contains("mine.toml") && refused.contains(reason), "{refused}");
+    }
+}
+
+#[test]
+fn later_runs_avoid_each_trigger_of_a_failure() {
+    let space = described(&mine(""), "").unwrap();
+    let mut search = Search::new(Plan { space, ..search(Some(World::Sealed), 1).plan });
+    let mut corpus = Corpus::default();
+    let triggers = example("fault:partition fault:pause");
+    let mut failed = 0;
+    for _ in 0..40 {
+        let job = search.step(&mut corpus);
+        let switches = search.ended(&job.name).unwrap().switches;
+        let trigger = triggers.intersection(&switches).next().cloned();
+        let failures = Vec::from_iter(trigger.map(|it| Seen::example("").or_trigger(Some(it))));
+        corpus.steering.add_run(&switches, &failures);
+        failed += failures.len();
+    }
+    assert!((2..10).contains(&failed), "{failed}");
 }
 
 #[test]

@@ -4,12 +4,14 @@ use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::Path;
+use std::sync::Arc;
 
 use platform::output;
 use report::terminal::Colour;
 use report::words;
 use workloads::checker::Verdict;
 
+use crate::run::nodes::cluster::Cluster;
 use crate::run::process::stop::Stop;
 
 /// Most lines that are shown of a log, or of the output of programs.
@@ -18,6 +20,9 @@ pub(super) const TAIL_LINES: usize = 10;
 const TAIL_BYTES: u64 = 16 << 10;
 /// Most characters of a line in a failure.
 const LINE_MAX: usize = 400;
+
+const EXIT_HINT: &str = "find out why the nodes exited first; the other errors may follow from that. \
+                         `exits.expected` allows a harmless exit";
 
 /// The reason why a part does not work.
 #[derive(Debug)]
@@ -60,6 +65,8 @@ pub(super) struct Checklist {
     failed: Vec<String>,
     stderr: Option<CapturedStderr>,
     stop: Option<Stop>,
+    /// The cluster on which parts are being tried.
+    cluster: Option<Arc<Cluster>>,
 }
 
 impl Checklist {
@@ -72,6 +79,11 @@ impl Checklist {
 
     pub(super) fn release_stderr(&mut self) {
         self.stderr = None;
+    }
+
+    /// From now on, a failure first names the nodes of this cluster that have exited.
+    pub(super) fn watch(&mut self, cluster: Option<Arc<Cluster>>) {
+        self.cluster = cluster;
     }
 
     /// No part is tried after this stop was requested.
@@ -109,7 +121,14 @@ impl Checklist {
             return Halted;
         }
         self.failed.push(part.to_owned());
-        let Failure { reason, hint } = failure.quote("stderr of programs", &self.take_stderr());
+        let Failure { mut reason, mut hint } =
+            failure.quote("stderr of programs", &self.take_stderr());
+        let exits = self.cluster.as_ref().map(|it| it.crash_sentences()).unwrap_or_default();
+        if !exits.is_empty() {
+            reason = format!("{}\n{reason}", exits.join("\n"));
+            // The hint of the part would send the user to the client, which only sees the consequence.
+            hint = hint.filter(|_| part.starts_with("node.")).or(Some(EXIT_HINT.to_owned()));
+        }
         print_entry(&coloured(Verdict::Invalid, "FAILED"), part, "");
         let hint = hint.map(|hint| format!("hint: {hint}"));
         for line in reason.lines().chain(hint.as_deref()) {

@@ -73,7 +73,9 @@ pub(super) fn with_attempts(
             observed: observe(&options)?,
         };
         attempts += 1;
-        if !control.has_failed() || attempts == ATTEMPTS_MAX || is_stopped() {
+        // A crash is a finding, and another seed would only repeat it.
+        let has_crashed = matches!(control.observed, Observed::NotMade { has_crashed: true, .. });
+        if !control.has_failed() || has_crashed || attempts == ATTEMPTS_MAX || is_stopped() {
             return Ok(control);
         }
         options.seed = options.seed.wrapping_add(1);
@@ -82,7 +84,12 @@ pub(super) fn with_attempts(
 
 /// Breaks the cluster of a trial, and stops it.
 pub(super) fn observe(trial: &Trial) -> Observed {
-    let observed = attempt(trial).unwrap_or_else(|reason| Observed::NotMade { reason });
+    let observed = attempt(trial).unwrap_or_else(|reason| {
+        let exit = trial.cluster.crash_sentences().into_iter().next();
+        let has_crashed = exit.is_some();
+        let reason = exit.map_or_else(|| reason.clone(), |exit| format!("{exit}; {reason}"));
+        Observed::NotMade { reason, has_crashed }
+    });
     // Nodes without their data may log anything.
     trial.finish();
     observed

@@ -68,9 +68,9 @@ pub(crate) struct DoctorArgs {
     /// Try only this workload [default: all that the system offers]
     #[arg(long, requires = "subject")]
     workload: Option<String>,
-    /// Number of nodes
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=50), requires = "subject")]
-    nodes: u16,
+    /// Number of nodes [default: `nodes` in the [options] of the adapter file, or 3]
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=50), requires = "subject")]
+    nodes: Option<u16>,
     /// Network and processes of the nodes
     #[arg(long, value_enum, default_value_t = PlatformChoice::Auto, requires = "subject")]
     platform: PlatformChoice,
@@ -87,9 +87,15 @@ impl DoctorArgs {
         self.system.as_deref().unwrap_or(DEFAULT_SYSTEM)
     }
 
+    fn nodes(&self, description: &Adapter) -> u16 {
+        let of_file = description.run_options().find(|(name, _)| *name == "nodes");
+        self.nodes.or_else(|| of_file?.1.parse().ok()).unwrap_or(3)
+    }
+
     /// The options of a run of this workload, without faults.
     fn run_options(&self, workload: &str, description: &Adapter) -> Result<ResolvedRun, BadUsage> {
-        let spec = RunSpec::default().workload(workload).faults("none").nodes(self.nodes).seed(1);
+        let spec = self.adapter.as_ref().map_or_else(RunSpec::default, RunSpec::new);
+        let spec = spec.workload(workload).faults("none").nodes(self.nodes(description)).seed(1);
         // Fewer keys need fewer clients.
         let mut spec = spec.out(&self.out).system(self.system()).platform(self.platform).keys(1);
         spec.adapter.clone_from(&self.adapter);
@@ -133,7 +139,7 @@ pub(crate) fn run(args: &DoctorArgs) -> anyhow::Result<Tally> {
         output::result("\nnot tried: this machine cannot run the system\n");
         return Ok(Verdict::Unknown.into());
     }
-    let folder = match check_version(&mut checklist, &description, args.nodes) {
+    let folder = match check_version(&mut checklist, &description, args.nodes(&description)) {
         Ok(()) => Some(try_clusters(args, &description, &mut checklist)?),
         Err(Halted) => None,
     };
@@ -233,19 +239,40 @@ fn try_clusters(
     let mut tried = Ok(());
     let mut working = Vec::new();
     let mut passed_commands = BTreeSet::new();
+    let mut has_checked_cluster = false;
     for (index, options) in runs.into_iter().enumerate() {
         let trial = Trial::new(options, &chosen, &folder, stop.clone())?;
+        checklist.watch(Some(trial.cluster.clone()));
         tried = trial.start(checklist, index == 0).and_then(|()| {
+            let mut events = Vec::new();
             let part = format!("workload {}", trial.options.first().workload.name);
             let works = trial.without_faults(|| match description.has_own_load() {
                 true => templates::check(checklist, &trial, &mut passed_commands),
-                false => checklist.check(&part, || operations::check(&trial)),
+                false => {
+                    let mut session = session::Session::new(&trial);
+                    let works = checklist.check(&part, || operations::check(&trial, &mut session));
+                    if works.is_ok() && !has_checked_cluster {
+                        events = session.into_events();
+                    }
+                    works
+                }
             });
+            if works.is_err() && trial.cluster.has_crashed_node() {
+                return works;
+            }
+            if works.is_ok()
+                && !has_checked_cluster
+                && let Some(outcome) = nodes::check_cluster(&trial, &events)
+            {
+                has_checked_cluster = true;
+                checklist.check("cluster", || outcome)?;
+            }
             if works.is_ok() && trial.options.seed == 1 {
                 working.push(trial.options.clone());
             }
             if index == last { try_running_cluster(checklist, &trial) } else { Ok(()) }
         });
+        checklist.watch(None);
         errors.extend(trial.logged_errors());
         findings.extend(trial.finish());
         if tried.is_err() || checklist.is_stopped() {

@@ -7,11 +7,12 @@ use platform::{NodeId, ProcessState};
 use systems::service::Exposure;
 use systems::short_command;
 use workloads::checker::Verdict;
+use workloads::history::Event;
 
 use super::checklist::{Checklist, Failure, Halted, TAIL_LINES};
 use super::trial::Trial;
-use crate::run::phases::replicas;
 use crate::run::phases::terms;
+use crate::run::phases::{one_cluster, replicas};
 use crate::run::watchers::role_watch;
 
 /// Time for a node to end after SIGTERM, as in the fault `restart`.
@@ -96,6 +97,22 @@ pub(super) fn check_running_version(checklist: &mut Checklist, trial: &Trial) {
     }
 }
 
+/// Fails unless the nodes share the data of these operations. None if the system needs no such check.
+pub(super) fn check_cluster(trial: &Trial, events: &[Event]) -> Option<Result<String, Failure>> {
+    let Trial { system, cluster, options, stop, .. } = trial;
+    let check = one_cluster::check(system.as_ref(), cluster, options, events, stop, true);
+    let check = trial.block_on(check)?;
+    Some(match check.reason {
+        // The check may have killed and restarted the leader.
+        None => trial.await_all().map(|()| check.summary),
+        Some(reason) => {
+            let last = trial.cluster.served().last().copied().unwrap_or(NodeId(1));
+            let reason = format!("{}:\n{}", check.summary, reason.replace("; if ", "\nhint: if "));
+            Err(trial.with_log(Failure::new(reason), last))
+        }
+    })
+}
+
 /// Kills the leader, and starts it again.
 pub(super) fn restart(trial: &Trial) -> Result<String, Failure> {
     let node = trial.target(trial.leader(), Exposure::Kill);
@@ -108,6 +125,9 @@ pub(super) fn restart(trial: &Trial) -> Result<String, Failure> {
 pub(super) fn shutdown(trial: &Trial) -> Result<String, Failure> {
     let node =
         trial.target(trial.cluster.served().last().copied().unwrap_or(NodeId(1)), Exposure::Stop);
+    if trial.cluster.has_crashed_node() {
+        return Err(Failure::new("so the shutdown was not tried"));
+    }
     trial.control.excuse_end(node);
     let ended = trial.platform.process().terminate(node, SHUTDOWN_TIMEOUT).map_err(Failure::new)?;
     let status = match ended {

@@ -12,8 +12,7 @@ const SHAPE_HINT: &str = "docs/reference/histories.md has the value of each oper
     the result, or else the argument. \"3\" is not 3";
 
 /// Succeeds if every required function of the workload succeeds, and the history is valid.
-pub(super) fn check(trial: &Trial) -> Result<String, Failure> {
-    let mut session = Session::new(trial);
+pub(super) fn check(trial: &Trial, session: &mut Session<'_>) -> Result<String, Failure> {
     let missing = session.operate();
     if !missing.is_empty() {
         let node = trial.leader();
@@ -25,7 +24,7 @@ pub(super) fn check(trial: &Trial) -> Result<String, Failure> {
     trial.block_on(session.finish());
     trial.block_on(session.await_late_elements());
     match session.failed_check() {
-        Some(check) => Err(failure(&check, &session)),
+        Some(check) => Err(failure(&check, session)),
         None => Ok(session.summary()),
     }
 }

@@ -14,6 +14,20 @@ struct Lack {
 
 pub(super) fn name_lacks(checklist: &Checklist, description: &Adapter) {
     lacks(description).iter().for_each(|lack| checklist.absent(lack.part, lack.benefit));
+    if description.has_process_per_client() {
+        let benefit =
+            "would let one process serve all clients of a node, which saves most of their CPU time";
+        checklist.absent("client.concurrent", benefit);
+    }
+    for name in ["nodes", "without-operations"] {
+        let is_general = description.run_options().any(|(own, _)| own == name);
+        let values = description.hunt().options.get(name).filter(|_| !is_general);
+        if !description.is_built_in() && values.is_some_and(|it| it.len() == 1 || name != "nodes") {
+            let benefit =
+                format!("would apply `{name}` of `hunt.options` to `run` and `suite` too");
+            checklist.absent(&format!("options.{name}"), &benefit);
+        }
+    }
 }
 
 fn lacks(description: &Adapter) -> Vec<Lack> {

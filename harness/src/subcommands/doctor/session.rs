@@ -22,6 +22,8 @@ use workloads::workload::Interface;
 
 use super::trial::Trial;
 use crate::run::phases::convergence;
+use crate::run::phases::one_cluster;
+use crate::run::read_only;
 
 /// Fewest operations, with which the rare functions of a workload occur too.
 const OPERATIONS_MIN: usize = 100;
@@ -93,7 +95,7 @@ impl<'a> Session<'a> {
         );
         Session {
             trial,
-            generator,
+            generator: read_only::leave_out(generator, options),
             effects: trial.description.effects(options.first().workload.name),
             node: trial.first_served(),
             clients: BTreeMap::new(),
@@ -112,7 +114,7 @@ impl<'a> Session<'a> {
         self.attempts.clear();
         for node in self.nodes() {
             trial.block_on(self.operate_on(node));
-            if self.missing().is_empty() {
+            if self.missing().is_empty() || trial.cluster.has_crashed_node() {
                 break;
             }
         }
@@ -304,6 +306,21 @@ impl<'a> Session<'a> {
         };
         self.events.push(event.clone());
         event
+    }
+
+    /// The history for the check `cluster`. Closes the clients.
+    pub(super) fn into_events(mut self) -> Vec<Event> {
+        // Without reads, the check asks whether a second node serves operations, as it would in a run.
+        let trial = self.trial;
+        let has_no_reads = !one_cluster::can_compare_reads(&trial.options, &self.events);
+        if has_no_reads
+            && trial.options.adapter.is_some()
+            && !trial.description.follows_leader()
+            && let Some(other) = self.nodes().into_iter().find(|node| *node != self.node)
+        {
+            trial.block_on(self.operate_on(other));
+        }
+        self.events
     }
 
     /// Names the functions that succeeded, and the optional ones that did not.

@@ -34,6 +34,8 @@ use crate::run::{self, ChosenPlatform};
 const SLOW_START: Duration = Duration::from_secs(10);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+/// Number of lines at the end of a log in which its last error is looked for.
+const TRACE_LINES: usize = 100;
 /// Most characters of a logged error.
 const ERROR_MAX: usize = 160;
 
@@ -387,7 +389,17 @@ impl Trial {
         if !log.exists() {
             return failure;
         }
-        failure.quote(&format!("the end of the log of {node}"), &node_logs::tail(&log, TAIL_LINES))
+        let end = node_logs::tail(&log, TAIL_LINES);
+        // A long stack trace, as that of Node.js, pushes its error out of the last lines.
+        let is_error = |text: &String| {
+            !text.starts_with(char::is_whitespace) && text.to_lowercase().contains("error")
+        };
+        let error =
+            log_lines::last(&log, TRACE_LINES).map(|line| line.text).filter(is_error).last();
+        let error = error.filter(|_| !end.to_lowercase().contains("error")).unwrap_or_default();
+        failure
+            .quote(&format!("the last error in the log of {node}"), &error)
+            .quote(&format!("the end of the log of {node}"), &end)
     }
 
     /// Waits until a node answers and the cluster has a leader. A node that has ended fails at once.
@@ -411,7 +423,8 @@ impl Trial {
         }
     }
 
-    /// Repeats an attempt until it succeeds. Returns the last error after the time limit.
+    /// Repeats an attempt until it succeeds. Returns the last error after the time limit, or once a
+    /// node has exited for good.
     pub(super) fn retry<T, E>(
         &self,
         limit: Duration,
@@ -420,7 +433,11 @@ impl Trial {
         let deadline = Instant::now() + limit;
         loop {
             match attempt() {
-                Err(_) if Instant::now() < deadline && !self.stop.requested() => {
+                Err(_)
+                    if Instant::now() < deadline
+                        && !self.stop.requested()
+                        && !self.cluster.has_crashed_node() =>
+                {
                     std::thread::sleep(RETRY_INTERVAL);
                 }
                 result => return result,

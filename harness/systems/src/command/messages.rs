@@ -51,9 +51,14 @@ impl Messages {
     /// Shows a line, and appends it to the file.
     pub(super) fn show(&self, line: &str) {
         output::note(line);
+        self.log(line);
+    }
+
+    /// Appends a line to the file, without showing it.
+    pub(super) fn log(&self, line: &str) {
         let mut file = self.file.lock();
         if let (None, Some(path)) = (file.as_ref(), &self.path) {
-            // If the file cannot be opened, the messages were at least shown.
+            // No verdict depends on this file, so a run goes on without it.
             *file = OpenOptions::new().create(true).append(true).open(path).ok();
         }
         if let Some(file) = file.as_mut() {

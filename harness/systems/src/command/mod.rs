@@ -6,13 +6,17 @@
 //! concurrent.rs  a program that serves many clients
 //! messages.rs  what programs write to stderr
 //! failure.rs   the errors for a program that breaks the protocol
+//! idle_programs.rs  programs that wait until their node leads again
+//! start_slots.rs  the limit on programs that start at the same time
 //! status.rs    status requests
 //! ```
 
 mod concurrent;
 mod failure;
+mod idle_programs;
 mod messages;
 mod program;
+mod start_slots;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -24,9 +28,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use platform::NodeId;
-use tokio::task::JoinHandle;
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 use workloads::generator::Invocation;
+use workloads::history::EventKind;
 use workloads::workload::{Interface, Workload};
 
 use self::concurrent::ConcurrentPrograms;
@@ -91,7 +96,15 @@ impl ClientPrograms {
             return programs.client(address, workload);
         }
         let context = self.context.clone();
-        Box::new(AdaptedClient { context, node, address, workload, state: ClientState::Idle })
+        let is_reusable = context.follows_leader();
+        Box::new(AdaptedClient {
+            context,
+            node,
+            address,
+            workload,
+            state: ClientState::Idle,
+            is_reusable,
+        })
     }
 }
 
@@ -188,13 +201,26 @@ struct AdaptedClient {
     address: SocketAddr,
     workload: &'static str,
     state: ClientState,
+    /// Whether another client may get its program afterwards.
+    is_reusable: bool,
+}
+
+impl Drop for AdaptedClient {
+    fn drop(&mut self) {
+        if let ClientState::Runs(program) = std::mem::replace(&mut self.state, ClientState::Idle)
+            && self.is_reusable
+        {
+            self.context.idle.keep((self.address, self.workload), program);
+        }
+    }
 }
 
 enum ClientState {
     /// No program; the next operation starts one.
     Idle,
-    /// A program is starting. It continues to start even if an operation gives up waiting for it.
-    Starts(JoinHandle<io::Result<Program>>),
+    /// A program is starting. It continues to start even if an operation gives up waiting for it, but
+    /// not after its client is dropped.
+    Starts(JoinSet<io::Result<Program>>),
     Runs(Program),
 }
 
@@ -206,13 +232,22 @@ impl AdaptedClient {
         }
         if let ClientState::Idle = self.state {
             let name = format!("client of {}", self.node);
-            let start = start(self.context.clone(), name, self.address, self.workload);
-            self.state = ClientState::Starts(tokio::spawn(start));
+            let (context, address) = (self.context.clone(), self.address);
+            let start = start(context.clone(), name, address, self.workload);
+            let workload = self.workload;
+            let start = async move {
+                match context.idle.take((address, workload), &context).await {
+                    Some(program) => Ok(program),
+                    None => context.start_slots.run(address, start).await,
+                }
+            };
+            self.state = ClientState::Starts(JoinSet::from_iter([start]));
         }
         let ClientState::Starts(start) = &mut self.state else {
             return Ok(());
         };
-        let started = start.await.unwrap_or_else(|error| Err(io::Error::other(error)));
+        let started = start.join_next().await.expect("the set has the one start");
+        let started = started.unwrap_or_else(|error| Err(io::Error::other(error)));
         self.state = ClientState::Idle;
         self.state = ClientState::Runs(started.map_err(Failure::without_effect)?);
         Ok(())
@@ -238,10 +273,13 @@ impl AdaptedClient {
         let request = Request::of(invocation);
         change.requested();
         let Ok(reply) = tokio::time::timeout_at(until, program.ask(&request)).await else {
-            program.end(&format!("no answer to `{f}` in time"));
+            program.end_after_timeout(&format!("no answer to `{f}` in time"));
             return Err(Failure::in_doubt("no answer in time, so the client program was ended"));
         };
         let completion = completion_of(invocation, reply.map_err(Failure::in_doubt)?)?;
+        // After an `info` the program is replaced, because its connection may be in any state.
+        self.is_reusable &=
+            completion.kind != EventKind::Info && idle_programs::STATELESS.contains(&f);
         self.state = ClientState::Runs(program);
         Ok(completion)
     }

@@ -20,7 +20,9 @@ use workloads::history::effect::Effects;
 use workloads::history::{EventKind, Value};
 
 use super::failure::{ANSWERED, ENDED, NOT_OPEN, WROTE};
+use super::idle_programs::IdlePrograms;
 use super::messages::{self, Messages};
+use super::start_slots::StartSlots;
 use crate::described::assertions;
 use crate::described::temporary::Owners;
 use crate::description::containers::Stage;
@@ -81,6 +83,8 @@ pub(super) struct RunContext {
     assertions: Option<PathBuf>,
     /// Number of programs so far.
     started: AtomicU64,
+    pub(super) start_slots: StartSlots,
+    pub(super) idle: IdlePrograms,
 }
 
 #[derive(Debug, Clone)]
@@ -102,12 +106,18 @@ impl RunContext {
             messages: Messages::new(options.folder.as_ref().map(|run| run.join(messages::FILE))),
             assertions: assertions::folder(adapter, options),
             started: AtomicU64::new(0),
+            start_slots: StartSlots::default(),
+            idle: IdlePrograms::default(),
         }
     }
 
     /// Whether the programs take requests with ids.
     pub(super) fn is_concurrent(&self) -> bool {
         self.adapter.client.concurrent
+    }
+
+    pub(super) fn follows_leader(&self) -> bool {
+        self.adapter.follows_leader()
     }
 
     pub(super) fn effects(&self, workload: &str) -> &Effects {
@@ -315,7 +325,13 @@ impl Program {
         self.init == *context.init.lock()
     }
 
-    /// Ends the program, and says why.
+    /// Ends a program that has not answered in time. Faults cause such timeouts all the time, so the
+    /// reason goes only to the log.
+    pub(super) fn end_after_timeout(self, reason: &str) {
+        self.messages.log(&format!("{}: ended by the harness: {reason}", self.name));
+    }
+
+    /// Ends a program that has broken the protocol, and shows the reason.
     pub(super) fn end(self, reason: &str) {
         self.messages.show(&format!("{}: ended by the harness: {reason}", self.name));
     }

@@ -166,7 +166,7 @@ impl StatusPrograms {
         let limit = self.context.status_timeout;
         let Ok(reply) = tokio::time::timeout(limit, program.ask(&Request::Status)).await else {
             let reason = format!("no answer to `status` within {limit:?}");
-            program.end(&reason);
+            program.end_after_timeout(&reason);
             return Err(format!("{reason}, so the client program was ended; {LIMIT_HINT}"));
         };
         let reply = reply.map_err(|error| error.to_string())?;

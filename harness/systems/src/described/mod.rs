@@ -205,6 +205,18 @@ impl Nodes for Described {
         })
     }
 
+    fn is_first_node_ready(&self, nodes: &Addresses) -> BoxFuture<'_, bool> {
+        // The command of a client program may name all nodes.
+        let told_wire = self.wire.initialize(nodes);
+        let first = nodes.values().next().copied();
+        Box::pin(async move {
+            let (Ok(()), Some(first)) = (told_wire.await, first) else { return false };
+            let status = self.status(first, self.status_patience()).await;
+            // `cluster.init` needs all nodes, and no node may lead before it has run.
+            status.is_some_and(|status| status.leads || self.adapter.has_init())
+        })
+    }
+
     fn forget_cluster(&self) {
         self.is_initialized.store(false, Ordering::Relaxed);
         if let Origin::Launched(launcher) = &self.origin {

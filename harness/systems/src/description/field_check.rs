@@ -6,8 +6,8 @@ use super::Adapter;
 use super::mistake::Mistake;
 use crate::protocol;
 
-/// Options that `hunt` may be given values for.
-const HUNT_OPTIONS: [&str; 19] = [
+/// The options of a run that may stand in `[options]` and in `hunt.options`.
+pub(super) const RUN_OPTIONS: [&str; 19] = [
     "workload",
     "without-operations",
     "faults",
@@ -53,9 +53,17 @@ pub(super) fn check(adapter: &Adapter) -> Result<(), Mistake> {
     for (name, values) in &adapter.hunt.options {
         let field = format!("hunt.options.{name}");
         require(!values.is_empty(), &field, "the list is empty")?;
-        if !HUNT_OPTIONS.contains(&name.as_str()) {
-            return Err(unknown(field, name, HUNT_OPTIONS));
+        if !RUN_OPTIONS.contains(&name.as_str()) {
+            return Err(unknown(field, name, RUN_OPTIONS));
         }
+    }
+    if let Some((name, _)) = adapter.options.iter().find(|(name, _)| !RUN_OPTIONS.contains(name)) {
+        return Err(unknown(format!("options.{name}"), name, RUN_OPTIONS));
+    }
+    for service in adapter.declared_services().iter().filter(|it| !it.is_of_node_section()) {
+        let field = format!("{}.wait-for-first", service.field);
+        let reason = "only [node] has this field; services wait for each other with `after`";
+        require(!service.section.wait_for_first, &field, reason)?;
     }
     Ok(())
 }

@@ -19,6 +19,7 @@ mod own_workload;
 mod placeholders;
 mod program_names;
 mod roles;
+mod run_options;
 pub(crate) mod scope;
 pub(crate) mod sections;
 mod service_check;
@@ -50,6 +51,7 @@ pub use self::compose::{
 use self::mistake::Mistake;
 pub use self::own_fault::OwnFault;
 use self::own_workload::{OwnWorkload, WorkloadSection};
+pub use self::run_options::run_options_in;
 pub use self::sections::{ExternalNodes, HuntRanges, LogRules};
 use self::services::Declared;
 use crate::access::{Login, Tls};
@@ -97,6 +99,7 @@ pub struct Adapter {
     pub(crate) replica: sections::Replica,
     logs: LogRules,
     pub(crate) exits: sections::Exits,
+    options: run_options::RunOptions,
     hunt: HuntRanges,
     documented: Vec<toml::Table>,
     #[serde(rename = "workload")]
@@ -204,25 +207,25 @@ pub(crate) fn find_program(field: &str, program: &str) -> Result<(), Mistake> {
     })
 }
 
+/// The text of a file of limited size, in any encoding that editors write.
+fn read_text(path: &Path) -> std::io::Result<String> {
+    let mut bytes = Vec::new();
+    let file = std::fs::File::open(path)?;
+    std::io::copy(&mut std::io::Read::take(file, FILE_BYTES_MAX), &mut bytes)?;
+    if bytes.len() as u64 == FILE_BYTES_MAX {
+        return Err(std::io::ErrorKind::FileTooLarge.into());
+    }
+    Ok(decode_text(&bytes).map_err(std::io::Error::other)?.to_string())
+}
+
 impl Adapter {
     /// Reads a description from a file, which may be a compose file.
     pub fn read(path: &Path) -> Result<Adapter, AdapterError> {
         let origin = path.display().to_string();
         let failed = |source| AdapterError::Read { path: origin.clone(), source };
-        let mut bytes = Vec::new();
-        let file = std::fs::File::open(path).map_err(failed)?;
-        std::io::copy(&mut std::io::Read::take(file, FILE_BYTES_MAX), &mut bytes)
-            .map_err(failed)?;
-        if bytes.len() as u64 == FILE_BYTES_MAX {
-            return Err(failed(std::io::ErrorKind::FileTooLarge.into()));
-        }
-        let text = decode_text(&bytes).map_err(|error| failed(std::io::Error::other(error)))?;
+        let text = read_text(path).map_err(failed)?;
         let whole = std::path::absolute(path).map_err(failed)?;
-        let text = if compose::is_compose_file(path, &text) {
-            compose::naming(path)
-        } else {
-            text.to_string()
-        };
+        let text = if compose::is_compose_file(path, &text) { compose::naming(path) } else { text };
         Adapter::parse(&text, &origin, whole.parent().unwrap_or(&whole))
     }
 
@@ -261,6 +264,7 @@ impl Adapter {
         let inherited = self.inherit_compose_file()?;
         self.facts.services = self.read_services(inherited)?;
         field_check::check(self)?;
+        self.add_options_to_search();
         self.facts.hosts = self.assign_hosts()?;
         if self.has_own_load() {
             self.facts.own_load = Some(Arc::new(OwnLoad::discover(self, Images::Read)?));
@@ -290,6 +294,23 @@ impl Adapter {
         self.facts.fault_commands =
             self.facts.own_faults.iter().filter_map(|fault| fault.commands.clone()).collect();
         Ok(())
+    }
+
+    /// Gives a search the value of each of the `[options]` for which `hunt.options` has no choices.
+    fn add_options_to_search(&mut self) {
+        for (name, value) in self.options.iter() {
+            let values = match name {
+                "workload" | "faults" => {
+                    value.split([',', '+']).map(|part| part.trim().to_owned()).collect()
+                }
+                _ => vec![value.to_owned()],
+            };
+            let choices = self.hunt.options.entry(name.to_owned()).or_default();
+            // The operations that a system lacks add to the operations that only a search leaves out.
+            if choices.is_empty() || name == "without-operations" {
+                choices.extend(values);
+            }
+        }
     }
 
     /// Takes the settings of clients and the promises from the built-in system of the protocol.
@@ -463,6 +484,18 @@ impl Adapter {
     /// tables like accepted findings.
     pub fn documented(&self) -> &[toml::Table] {
         &self.documented
+    }
+
+    /// The names and values in `[options]`.
+    #[doc(hidden)]
+    pub fn run_options(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.options.iter()
+    }
+
+    /// Whether another node takes over when the leader is gone.
+    #[doc(hidden)]
+    pub fn has_failover(&self) -> bool {
+        self.cluster.failover.unwrap_or(true)
     }
 
     /// The options that `hunt` draws.

@@ -84,6 +84,7 @@ pub(crate) struct Node {
     pub(crate) files: Vec<File>,
     #[serde(deserialize_with = "duration")]
     pub(crate) start_timeout: Option<Duration>,
+    pub(crate) wait_for_first: bool,
     pub(crate) ordinary_user: bool,
     pub(crate) own_ports: Option<bool>,
     pub(crate) sealed: Option<String>,
@@ -280,6 +281,7 @@ pub(crate) struct Refusal {
 pub(crate) struct Cluster {
     pub(crate) init: Command,
     pub(crate) after_heal: Command,
+    pub(crate) failover: Option<bool>,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]

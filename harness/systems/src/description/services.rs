@@ -216,6 +216,7 @@ impl Adapter {
             must_stay_up: section.restarts != RestartPolicy::Never || self.has_own_load(),
             disk_sharers: self.storage().machine_of(declared),
             after: section.after.clone(),
+            waits_for_first: section.wait_for_first,
             has_health_check: !section.job
                 && (section.ready.is_none() && section.port.is_some()
                     || !declared.health_check(image.as_deref()).is_empty()),

@@ -150,7 +150,7 @@ impl Limit {
                     }
                     false => "no such fault met a write",
                 };
-                let mut judgement = of_outages(&outages, *under, lack);
+                let mut judgement = of_outages(measurement, &outages, *under, lack);
                 if judgement.verdict == Verdict::Valid && self.has_kept_leader(measurement) {
                     judgement.summary += "; no other node took over, \
                                           which only a longer fault of the leader can test";
@@ -159,7 +159,7 @@ impl Limit {
             }
             Rule::Recovery { under, .. } => {
                 let outages = self.outages(measurement, |fault| fault.recovery);
-                of_outages(&outages, *under, "no such fault was the last to be healed")
+                of_outages(measurement, &outages, *under, "no such fault was the last to be healed")
             }
             Rule::Cost { cost, period, bound } => of_cost(measurement, *cost, *period, *bound),
             Rule::WriteOutage { under } => {
@@ -168,7 +168,7 @@ impl Limit {
                     place: format!("from {} on", words::moment(outage.start)),
                     ended_by_heal: false,
                 });
-                of_outages(outage.as_slice(), *under, "no write was due")
+                of_outages(measurement, outage.as_slice(), *under, "no write was due")
             }
         }
     }
@@ -245,6 +245,7 @@ fn count(measurement: &Measurement<'_>, scope: &Scope, reading: Reading) -> Coun
             Reading::Best if measurement.client_load >= 1.0 && outcome == Outcome::Dropped => {
                 continue;
             }
+            Reading::Best if measurement.load.was_starved(due..end + 1) => continue,
             Reading::Best => operation.latency().map(|latency| latency.saturating_sub(of_harness)),
             Reading::Reported => operation.latency(),
             Reading::Worst => operation.latency().filter(|_| !operation.is_presumed),
@@ -271,11 +272,14 @@ fn of_operations(
         [_, Some(true), Some(true)] if knows_all_due => Verdict::Valid,
         _ => Verdict::Unknown,
     };
-    let reason =
-        (verdict == Verdict::Unknown).then(|| match measurement.figures.notes.as_slice() {
+    let reason = (verdict == Verdict::Unknown).then(|| {
+        let mut notes = measurement.figures.notes.clone();
+        notes.extend(measurement.load.starvation());
+        match notes.as_slice() {
             [] => "only waits in the harness exceed the limit; raise --concurrency".to_owned(),
             notes => notes.join("; "),
-        });
+        }
+    });
     Judgement { verdict, summary, reason }
 }
 
@@ -292,7 +296,14 @@ fn of_cost(measurement: &Measurement<'_>, cost: Cost, period: Period, bound: f64
         && measurement.load.pacing == Pacing::OpenLoop
         && row.is_none_or(|row| value * (row.due as f64) < bound * row.served as f64);
     let mut nodes = measurement.samples.iter().flat_map(|it| it.nodes.values());
+    let starvation = measurement.load.starvation();
     let (verdict, reason) = match is_met {
+        false
+            if cost == Cost::Throughput
+                && measurement.load.was_starved(0..measurement.load.end) =>
+        {
+            (Verdict::Unknown, starvation.as_deref())
+        }
         false if has_asked_less => (
             Verdict::Unknown,
             Some("fewer operations were due than the limit needs; raise --rate, or use --rate 0"),
@@ -318,9 +329,15 @@ struct PlacedOutage {
 }
 
 /// Judges by the worst outage. `lack` is the reason why there may be none.
-fn of_outages(outages: &[PlacedOutage], under: u64, lack: &str) -> Judgement {
+fn of_outages(
+    measurement: &Measurement<'_>,
+    outages: &[PlacedOutage],
+    under: u64,
+    lack: &str,
+) -> Judgement {
+    let starved = |it: &Outage| measurement.load.starved_time(it.start..it.start + it.at_least);
     let verdict = |outage: &Outage| match outage.at_most {
-        _ if outage.at_least >= under => Verdict::Invalid,
+        _ if outage.at_least - starved(outage) >= under => Verdict::Invalid,
         Some(at_most) if at_most < under => Verdict::Valid,
         _ => Verdict::Unknown,
     };
@@ -330,6 +347,7 @@ fn of_outages(outages: &[PlacedOutage], under: u64, lack: &str) -> Judgement {
     };
     let verdict = verdict(outage);
     let reason = (verdict == Verdict::Unknown).then(|| match outage.at_most {
+        _ if outage.at_least >= under => measurement.load.starvation().unwrap_or_default(),
         None if *ended_by_heal => {
             "only the heal ended the outage, so there was no failover; make the fault longer than the limit"
                 .to_owned()

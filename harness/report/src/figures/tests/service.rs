@@ -33,6 +33,48 @@ fn service_below_its_earlier_level_has_not_recovered() {
 }
 
 #[test]
+fn a_system_that_stays_a_hundred_times_slower_has_not_recovered() {
+    let slow_during = |span: Range<u64>, after: u64| {
+        let answer = |it: Request| Answer {
+            after: if span.contains(&it.due) { after } else { 1 },
+            error: None,
+        };
+        paced(200, 0, &["write", "read"], answer).kill(2_000..3_000).shortfall()
+    };
+    let sentence = slow_during(3_000..10_000, 100).unwrap();
+    assert!(sentence.contains("on n1 take 100 ms, and took 1 ms"), "{sentence}");
+    assert_eq!(slow_during(3_000..9_000, 100), None, "it is quick again");
+    assert_eq!(slow_during(3_000..10_000, 10), None, "a new leader may be further away");
+    assert_eq!(slow_during(0..10_000, 100), None, "it was never quicker");
+}
+
+#[test]
+fn failures_under_the_added_load_of_a_recovery_are_no_shortfall() {
+    let mut run = serves_one_of(3, 9_000).kill(8_000..9_000);
+    assert!(run.shortfall().is_some());
+    run.load.added = (9_000..10_000).step_by(10).map(|due| due * MS).collect();
+    assert_eq!(run.shortfall(), None);
+}
+
+#[test]
+fn what_a_starved_harness_sees_missed_is_unknown() {
+    let mut run = down_if(|it| (3_000..7_000).contains(&it.due)).kill(2_000..3_000);
+    let outcomes = |run: &Run| {
+        let measurement = run.measure();
+        let mut recovery = crate::recovery_check::judge(&run.facts, &measurement, &[]);
+        let check = crate::recovery_check::excuse_starved(&mut recovery, &run.facts, &measurement);
+        let limits = ["recovery under 2s", "availability over 90%"].map(|it| run.limit(it));
+        (recovery.outcome, check.map(|it| it.reason.unwrap().contains("lower --rate")), limits)
+    };
+    let missed = (RecoveryOutcome::NotRecovered, None, [Invalid, Invalid]);
+    assert_eq!(outcomes(&run), missed);
+    run.load.starved = vec![nanoseconds(0..3_500), nanoseconds(8_000..10_000)];
+    assert_eq!(outcomes(&run), missed, "most of the outage was observed fairly");
+    run.load.starved = vec![nanoseconds(3_000..5_000), nanoseconds(5_100..7_000)];
+    assert_eq!(outcomes(&run), (RecoveryOutcome::NotMeasured, Some(true), [Unknown, Unknown]));
+}
+
+#[test]
 fn a_system_that_was_never_better_is_at_its_level() {
     let run = serves_one_of(3, 0).kill(2_000..3_000);
     assert_eq!(run.shortfall(), None);

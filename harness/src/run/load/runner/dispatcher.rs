@@ -195,8 +195,26 @@ impl Dispatcher {
         nemesis: &mut NemesisThread,
         out: &mut Dispatched,
     ) -> Result<(), RunnerError> {
-        let mut result = self.drive(Some(nemesis), out).await;
+        let result = self.drive(Some(nemesis), out).await;
+        self.heal_all(nemesis, out).await.and(result)
+    }
 
+    /// Ends the main phase after [`Dispatcher::run_main`] was cancelled. Open operations stay open.
+    pub(crate) async fn abandon_main(
+        &mut self,
+        nemesis: &mut NemesisThread,
+        out: &mut Dispatched,
+    ) -> Result<(), RunnerError> {
+        self.scheduler.end_load_at(self.options.began.elapsed());
+        self.heal_all(nemesis, out).await
+    }
+
+    async fn heal_all(
+        &mut self,
+        nemesis: &mut NemesisThread,
+        out: &mut Dispatched,
+    ) -> Result<(), RunnerError> {
+        let mut result = Ok(());
         nemesis.perform(Action::HealAll);
         while nemesis.outstanding() > 0 {
             let records = nemesis.done().await.ok_or(RunnerError::Nemesis)?;
@@ -235,8 +253,8 @@ impl Dispatcher {
         result.map(|()| Proved { gaps: proof.gaps(), took })
     }
 
-    /// Goes on with the load until service is back at its level from before these faults, at most for
-    /// `limit`.
+    /// Goes on with the load, at the rate of the run, until service is back at its level from before
+    /// these faults, at most for `limit`.
     pub(crate) async fn await_level(
         &mut self,
         faults: &[FaultRecord],
@@ -244,17 +262,25 @@ impl Dispatcher {
     ) -> Result<Proved, RunnerError> {
         let mut took = Duration::ZERO;
         loop {
-            let Some(shortfall) = shortfall(self.history.events(), faults, self.load_record())
-            else {
+            // Failures of the operations that a recovery has added are a reason to look for longer, but
+            // no evidence against the system: the harness may have overloaded it.
+            let mut load = self.load_record();
+            load.added.clear();
+            if shortfall(self.history.events(), faults, load).is_none() {
                 return Ok(Proved { gaps: Vec::new(), took });
-            };
+            }
             if took >= limit {
-                let Shortfall { error, sentence, .. } = shortfall;
-                let gap = Failure::unrecovered(None, "level", error.as_deref(), sentence);
-                return Ok(Proved { gaps: vec![gap], took });
+                return Ok(match shortfall(self.history.events(), faults, self.load_record()) {
+                    Some(Shortfall { error, sentence, .. }) => {
+                        let gap = Failure::unrecovered(None, "level", error.as_deref(), sentence);
+                        Proved { gaps: vec![gap], took }
+                    }
+                    None => Proved { gaps: Vec::new(), took: Duration::ZERO },
+                });
             }
             let start = self.options.began.elapsed();
-            self.scheduler.resume(start, start + LEVEL_STEP.max(took / 4).min(limit - took));
+            let end = start + LEVEL_STEP.max(took / 4).min(limit - took);
+            self.scheduler.resume_at_own_rate(start, end);
             self.drive(None, &mut Dispatched::default()).await?;
             took += self.options.began.elapsed() - start;
         }

@@ -54,9 +54,15 @@ impl Worker {
         self.flows.iter().enumerate().filter_map(release).min()
     }
 
-    /// The time of its next step in the main phase; none while it waits for a slot.
-    pub(super) fn next_time(&self, now: Duration) -> Option<Duration> {
-        let start = self.next_start();
+    /// Whether it has an operation that is sent, or that waits to be sent.
+    pub(super) fn has_open_operation(&self) -> bool {
+        self.slots.is_busy() || self.flows.iter().any(|flow| flow.next_due().is_some())
+    }
+
+    /// The time of its next step in the main phase; none while it waits for a slot. It generates no
+    /// operation before `gate`.
+    pub(super) fn next_time(&self, now: Duration, gate: Duration) -> Option<Duration> {
+        let start = self.next_start().max(gate);
         if self.has_spares() {
             return Some(self.next_release().map_or(start, |(time, _)| time.min(start)));
         }

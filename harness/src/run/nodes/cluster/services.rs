@@ -100,6 +100,8 @@ impl Cluster {
 
     /// Starts each service once those that it waits for are far enough, and waits until all are complete.
     pub(super) async fn start_services(&self) -> Result<(), ClusterError> {
+        // At a second start, the earlier end of a node that still waits is no failure of this start.
+        self.started.lock().clear();
         let stages =
             Vec::from_iter(self.services.iter().map(|_| watch::Sender::new(Stage::Waiting)));
         let all = self
@@ -230,6 +232,9 @@ impl Cluster {
         for &node in &service.nodes {
             self.start_node(node)?;
             self.started.lock().insert(node);
+            if service.waits_for_first && service.nodes.len() > 1 && node == service.nodes[0] {
+                self.await_first_node(node).await?;
+            }
             self.starting.lock().insert(node, "`post-start` has not ended".to_owned());
         }
         let hooks = Vec::from_iter(
@@ -251,6 +256,26 @@ impl Cluster {
         self.starting.lock().retain(|node, _| !service.nodes.contains(node));
         own.send_replace(Stage::Complete);
         Ok(())
+    }
+
+    async fn await_first_node(&self, node: NodeId) -> Result<(), ClusterError> {
+        self.starting.lock().insert(node, "the other nodes wait until it leads".to_owned());
+        let ready = async {
+            while !self.system.is_first_node_ready(&self.addresses()).await {
+                sleep(super::POLL_INTERVAL).await;
+            }
+        };
+        let limit = self.system.start_limit();
+        overtime::timeout(limit, ready).await.map_err(|_| {
+            let reason = self.system.status_failure().map(|reason| format!(" ({reason})"));
+            let detail = format!(
+                "{node} does not lead{}, so the other nodes were not started\n\
+                 hint: leave out `node.wait-for-first` if {node} needs the other nodes to lead, or \
+                 raise `node.start-timeout`",
+                reason.unwrap_or_default()
+            );
+            ClusterError::NotReady { limit, detail, logs: self.root.display().to_string() }
+        })
     }
 
     async fn await_completion(&self, service: &Service, node: NodeId) -> Result<(), ClusterError> {

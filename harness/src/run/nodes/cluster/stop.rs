@@ -48,17 +48,38 @@ impl Cluster {
         failures
     }
 
-    /// Whether a node has exited by itself, and will not be started again. SIGKILL does not count, because
-    /// it may come from a triggered fault that is not known yet.
-    pub(in crate::run) fn has_crashed_node(&self) -> bool {
+    /// The nodes that have exited by themselves, and will not be started again. SIGKILL does not count,
+    /// because it may come from a triggered fault that is not known yet.
+    pub(crate) fn crashed_nodes(&self) -> Vec<NodeId> {
         let _turn = self.restarting.lock();
-        self.nodes.iter().any(|&node| {
+        let has_crashed = |&node: &NodeId| {
             let ProcessState::Gone { status: Some(status) } = self.platform.process().state(node)
             else {
                 return false;
             };
             status != 128 + nix::libc::SIGKILL && !self.may_be_gone(node)
-        })
+        };
+        self.nodes.iter().copied().filter(has_crashed).collect()
+    }
+
+    pub(crate) fn has_crashed_node(&self) -> bool {
+        !self.crashed_nodes().is_empty()
+    }
+
+    /// A sentence for each of the [`Cluster::crashed_nodes`], with its exit status and its error.
+    pub(crate) fn crash_sentences(&self) -> Vec<String> {
+        let failure = |node: NodeId| {
+            let ProcessState::Gone { status } = self.platform.process().state(node) else {
+                return None;
+            };
+            self.flush_log(node);
+            let failure = self.exit_failure(node, status);
+            let mut sentence = failure.sentence().to_owned();
+            let signal = failure.signature.ended.filter(|ended| ended.starts_with("SIG"));
+            sentence.extend(signal.map(|signal| format!(" ({signal})")));
+            Some(sentence)
+        };
+        self.crashed_nodes().into_iter().filter_map(failure).collect()
     }
 
     fn may_be_gone(&self, node: NodeId) -> bool {

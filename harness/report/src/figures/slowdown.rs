@@ -1,0 +1,68 @@
+//! Whether a system that serves its operations again has stayed far slower than before the first fault.
+
+use std::collections::BTreeMap;
+
+use super::{DueOperation, Shortfall};
+use crate::words;
+
+/// An operation is slow if it takes so many times the usual time. The usual time comes from the first
+/// seconds of a run, which may be twice as slow as the rest, so this catches a slowdown of 100 times.
+const FACTOR: u64 = 50;
+/// A faster operation is never slow: one delayed acknowledgement of TCP takes 40 ms. In nanoseconds.
+const SLOW_MIN: u64 = 50_000_000;
+/// A node is slow if so many of its latest reads, or writes, were all slow.
+const LATEST: usize = 5;
+/// A node that has served nothing in so many nanoseconds is no longer asked, as an old leader, or fails
+/// its operations, which `level` notices.
+const RECENT: u64 = 5_000_000_000;
+
+/// The reads or the writes of one node.
+type Series<'a> = (Option<&'a str>, bool);
+
+/// The first node whose latest reads or writes after the `heal` were all slow.
+pub(super) fn after_heal(
+    operations: &[DueOperation<'_>],
+    first_fault: u64,
+    heal: u64,
+) -> Option<Shortfall> {
+    // After a failover a node may have another role, so the slowest node sets the usual time.
+    let mut usual = BTreeMap::<bool, u64>::new();
+    for ((_, is_write), served) in served(operations, |it| it.end < first_fault) {
+        let slowest = usual.entry(is_write).or_default();
+        *slowest = median_time(&served).max(*slowest);
+    }
+    let end = operations.iter().map(|it| it.sent).max()?;
+    served(operations, |it| it.sent >= heal).into_iter().find_map(|((node, is_write), served)| {
+        let usual = *usual.get(&is_write)?;
+        let latest = &served[served.len().saturating_sub(LATEST)..];
+        let is_slow = latest.iter().all(|it| it.end - it.sent >= SLOW_MIN.max(usual * FACTOR));
+        (is_slow && latest.last()?.sent + RECENT >= end).then(|| Shortfall {
+            error: None,
+            sentence: format!(
+                "service has not returned to its speed: {} on {} take {}, and took {} before the \
+                 first fault",
+                if is_write { "writes" } else { "reads" },
+                node.unwrap_or("the system"),
+                words::duration(median_time(latest)),
+                words::duration(usual),
+            ),
+        })
+    })
+}
+
+fn served<'s, 'a>(
+    operations: &'s [DueOperation<'a>],
+    counts: impl Fn(&DueOperation<'a>) -> bool,
+) -> BTreeMap<Series<'a>, Vec<&'s DueOperation<'a>>> {
+    let mut all: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for operation in operations.iter().filter(|it| it.outcome.is_served() && counts(it)) {
+        all.entry((operation.node, operation.is_write)).or_default().push(operation);
+    }
+    all
+}
+
+/// `operations` must not be empty.
+fn median_time(operations: &[&DueOperation<'_>]) -> u64 {
+    let mut times = Vec::from_iter(operations.iter().map(|it| it.end - it.sent));
+    *times.select_nth_unstable(operations.len() / 2).1
+}

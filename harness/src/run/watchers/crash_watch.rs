@@ -1,0 +1,72 @@
+//! `--stop-at-crash`: ends a run when a node panics or exits, because the verdict is certain then.
+//!
+//! A node whose main thread has panicked often stays alive, and spins or answers nothing. The rest of
+//! its run can cost a search ten times as much as a healthy run.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use platform::NodeId;
+use tokio::time::sleep;
+
+use crate::run::logs::crashes::DefectScanner;
+use crate::run::nodes::cluster::Cluster;
+use crate::run::prepare::resolved::ResolvedRun;
+
+/// The time between two looks at the nodes.
+const INTERVAL: Duration = Duration::from_millis(250);
+/// Time after a crash in which its node can finish its stack trace and exit.
+const LAST_WORDS: Duration = Duration::from_millis(250);
+
+pub(in crate::run) struct CrashWatch<'a> {
+    options: &'a ResolvedRun,
+    cluster: &'a Cluster,
+    scanners: BTreeMap<NodeId, DefectScanner>,
+    /// The node whose crash has ended the run.
+    pub(in crate::run) crashed: Option<NodeId>,
+}
+
+impl<'a> CrashWatch<'a> {
+    pub(in crate::run) fn new(options: &'a ResolvedRun, cluster: &'a Cluster) -> CrashWatch<'a> {
+        CrashWatch { options, cluster, scanners: BTreeMap::new(), crashed: None }
+    }
+
+    /// Does a part of the run. Returns none if a crash has cancelled that part, or came before it.
+    pub(in crate::run) async fn unless_crashed<T>(
+        &mut self,
+        part: impl Future<Output = T>,
+    ) -> Option<T> {
+        // Test commands cannot be left open, so their runs go on.
+        if !self.options.spec.stop_at_crash || self.options.description().has_own_load() {
+            return Some(part.await);
+        }
+        if self.crashed.is_some() {
+            return None;
+        }
+        tokio::select! {
+            biased;
+            result = part => Some(result),
+            node = self.next_crash() => {
+                self.crashed = Some(node);
+                sleep(LAST_WORDS).await;
+                None
+            }
+        }
+    }
+
+    async fn next_crash(&mut self) -> NodeId {
+        let description = self.options.description();
+        loop {
+            sleep(INTERVAL).await;
+            let has_panicked = |node: &NodeId| {
+                self.cluster.flush_log(*node);
+                let scanner = self.scanners.entry(*node).or_default();
+                scanner.finds_defect(&self.cluster.log(*node), description.log_rules())
+            };
+            let panicked = self.cluster.nodes().iter().copied().find(has_panicked);
+            if let Some(node) = panicked.or_else(|| self.cluster.crashed_nodes().pop()) {
+                return node;
+            }
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! A user's system with default options: its rate, its `[options]`, the check `cluster`, and runs that
+//! end when their verdict is certain.
+
+use std::fs;
+
+use test_runner::Requirement::{Namespaces, Python, SealedWorld};
+use test_runner::Test;
+
+use crate::binary::TestFolder;
+use crate::exit_codes::{expect, folder_with};
+
+pub(crate) fn tests() -> Vec<Test> {
+    let sealed = |name: &str, test: fn()| {
+        Test::new(&format!("defaults::{name}"), &[Python, SealedWorld], test)
+    };
+    vec![
+        sealed("the_rate_fits_the_system_and_is_repeated", the_rate_fits_the_system),
+        sealed("nodes_that_never_joined_are_no_cluster", nodes_that_never_joined),
+        sealed("nodes_can_wait_for_the_first_node", nodes_can_wait_for_the_first_node),
+        sealed("a_run_does_not_wait_for_a_node_that_is_gone", a_node_that_is_gone),
+        sealed("a_run_of_a_search_ends_at_a_panic", a_run_of_a_search_ends_at_a_panic),
+        sealed("nodes_that_flood_each_other_hang", nodes_that_flood_each_other),
+        Test::new("defaults::doctor_names_what_is_wrong", &[Python, Namespaces], doctor),
+    ]
+}
+
+const RUN: &str = "--adapter=replicas.toml --world=sealed --seed=1 --faults=none --time-limit=1s";
+
+/// A folder with `replicas.toml`, which has this further line.
+fn replicas(switch: &str, line: &str) -> TestFolder {
+    let dir = TestFolder::new();
+    let description = format!(
+        r#"
+        format = 2
+        workloads = ["register"]
+        options = {{ nodes = 3, keys = 1, without-operations = "cas", recovery-limit = "3s" }}
+        node.start = ["python3", "-S", "replicas.py", "{{{{ address }}}}", "{{{{ peers[0].address }}}}", "{switch}"]
+        node.keeps-data = false
+        client.run = ["python3", "-S", "replicas.py"]
+        client.follow-leader = true
+        {line}
+        "#
+    );
+    fs::write(dir.path().join("replicas.toml"), description).expect("the folder is ours");
+    fs::write(dir.path().join("replicas.py"), include_str!("replicas.py")).expect("it is ours");
+    dir
+}
+
+fn the_rate_fits_the_system() {
+    let dir = replicas("serial", "");
+    let ended = expect(&dir, 0, RUN, "rate 15 operations per second");
+    assert!(ended.stdout.contains(" --rate 15 --seed 1\n"), "{}", ended.stdout);
+    assert!(ended.stderr.contains("3 nodes") && !ended.stdout.contains(" cas"), "{ended:?}");
+    assert!(dir.only_run().text("scenario.toml").contains("rate = 15"));
+
+    let given = expect(&dir, 0, &format!("{RUN} --rate=20 --nodes=2"), "2 nodes");
+    assert!(!given.stderr.contains("probe"), "{}", given.stderr);
+}
+
+fn nodes_that_never_joined() {
+    for (switch, line, code, text) in [
+        ("reads", "", 0, "cluster: n1, n2 and n3 return the same data"),
+        ("fails-over", "", 0, "cluster: n2 took over when n1 was killed"),
+        ("outside", "", 2, "no other node leads"),
+        ("outside", "cluster.failover = false", 0, "verdict     Valid"),
+        ("empty", "cluster.failover = false", 2, "n2 returns other data (null)"),
+    ] {
+        expect(&replicas(switch, line), code, &format!("{RUN} --rate=20"), text);
+    }
+}
+
+fn nodes_can_wait_for_the_first_node() {
+    let run = format!("{RUN} --rate=20");
+    expect(&replicas("joins", ""), 255, &run, "ended at start");
+    expect(&replicas("joins", "node.wait-for-first = true"), 0, &run, "return the same data");
+}
+
+const RESTART: &str = "--adapter=mine.toml --world=sealed --seed=1 --nodes=1 --keys=1 --rate=10 \
+                       --faults=kill --interval=2s --time-limit=7s --recovery-limit=100s";
+
+/// The virtual seconds of the only run.
+fn length(dir: &TestFolder) -> u64 {
+    let results = report::recorded_run::results(&dir.only_run().0).expect("it has results");
+    results.facts.end / 1_000_000_000
+}
+
+fn a_node_that_is_gone() {
+    let dir = folder_with("panics");
+    expect(&dir, 1, RESTART, "not recovered after the last heal: n1 does not serve");
+    assert!(length(&dir) < 20, "{}", length(&dir));
+}
+
+fn a_run_of_a_search_ends_at_a_panic() {
+    let dir = folder_with("panics-and-stays-down");
+    expect(&dir, 1, &format!("{RESTART} --stop-at-crash"), "the run ended at the crash of n1");
+    assert!(length(&dir) < 7, "{}", length(&dir));
+
+    let hunt = "hunt mine.toml --world=sealed --jobs=1 --seed=1 --findings=1 --explain-budget=0s";
+    let ended = expect(&dir, 1, &format!("{hunt} --budget=20s"), "findings    1\n");
+    assert!(ended.stdout.contains("--stop-at-crash"), "{}", ended.stdout);
+}
+
+fn nodes_that_flood_each_other() {
+    let dir = replicas("floods", "");
+    let suite = "reruns = 0\noptions = { adapter = 'replicas.toml', world = 'sealed', rate = 20 }\n\
+                 [[matrix]]\nworkloads = ['register']\nfaults = ['none']";
+    fs::write(dir.path().join("s.toml"), suite).expect("the folder is ours");
+    let ended = dir.run(&["suite", "s.toml", "--seed=1", "--explain-budget=0s"]);
+    assert!(ended.code() != Some(0) && ended.stdout.contains("the cluster hangs"), "{ended:?}");
+}
+
+fn doctor() {
+    let doctor = "doctor --adapter=replicas.toml";
+    let ended = expect(&replicas("outside", ""), 1, doctor, "failed: cluster\n");
+    assert!(ended.stdout.contains("`failover = false`"), "{}", ended.stdout);
+
+    let dir = folder_with("dies-at-a-write");
+    let exit = "FAILED  workload register\n        n1 ended by itself with status 139 (SIGSEGV)";
+    let ended = expect(&dir, 1, "doctor --adapter=mine.toml --nodes=1", exit);
+    assert!(!ended.stdout.contains("SIGTERM"), "{}", ended.stdout);
+}
