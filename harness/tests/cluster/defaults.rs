@@ -19,6 +19,7 @@ pub(crate) fn tests() -> Vec<Test> {
         sealed("nodes_can_wait_for_the_first_node", nodes_can_wait_for_the_first_node),
         sealed("a_run_does_not_wait_for_a_node_that_is_gone", a_node_that_is_gone),
         sealed("a_run_of_a_search_ends_at_a_panic", a_run_of_a_search_ends_at_a_panic),
+        sealed("an_exit_that_a_fault_excuses_ends_no_run", an_exit_that_a_fault_excuses),
         sealed("nodes_that_flood_each_other_hang", nodes_that_flood_each_other),
         Test::new("defaults::doctor_names_what_is_wrong", &[Python, Namespaces], doctor),
     ]
@@ -98,6 +99,14 @@ fn a_run_of_a_search_ends_at_a_panic() {
     let hunt = "hunt mine.toml --world=sealed --jobs=1 --seed=1 --findings=1 --explain-budget=0s";
     let ended = expect(&dir, 1, &format!("{hunt} --budget=20s"), "findings    1\n");
     assert!(ended.stdout.contains("--stop-at-crash"), "{}", ended.stdout);
+}
+
+fn an_exit_that_a_fault_excuses() {
+    let dir = folder_with("gives-up");
+    let run = format!("{RESTART} --faults=disk-full --stop-at-crash");
+    expect(&dir, 0, &run, "Valid    crash");
+    let faults = dir.only_run().installed("disk-full");
+    assert!(faults.iter().any(|it| it.to_string().contains("gave up")), "{faults:?}");
 }
 
 fn nodes_that_flood_each_other() {

@@ -38,8 +38,9 @@ def serve(ip: str, port: str, data: str, switch: str) -> None:
                     request = json.loads(client.makefile().readline())
                     reply = answer(request, registers, log, switch, is_restarted)
                     client.sendall(json.dumps(reply).encode() + b"\n")
-                except (OSError, ValueError):
-                    pass
+                except (OSError, ValueError) as error:
+                    if switch == "gives-up" and "No space left" in str(error):
+                        os._exit(1)
 
 
 def start_slowly() -> None:

@@ -303,6 +303,7 @@ pub(in crate::run) async fn record(
             facts.harness_failures.extend(waited.await.err().map(|error| output::chain(&error)));
         }
     };
+    crash_watch.note_heal();
     crash_watch.unless_crashed(recover).await;
     let mut node_checks = Vec::new();
     let is_cut_short = crash_watch.crashed.is_some();

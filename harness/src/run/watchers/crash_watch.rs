@@ -2,6 +2,9 @@
 //!
 //! A node whose main thread has panicked often stays alive, and spins or answers nothing. The rest of
 //! its run can cost a search ten times as much as a healthy run.
+//!
+//! An exit counts only once all faults are healed, because a fault may excuse it: a node may give up on
+//! a full disk, for example. Between episodes, `episode_watch` ends the load at an exit.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,13 +25,19 @@ pub(in crate::run) struct CrashWatch<'a> {
     options: &'a ResolvedRun,
     cluster: &'a Cluster,
     scanners: BTreeMap<NodeId, DefectScanner>,
+    is_healed: bool,
     /// The node whose crash has ended the run.
     pub(in crate::run) crashed: Option<NodeId>,
 }
 
 impl<'a> CrashWatch<'a> {
     pub(in crate::run) fn new(options: &'a ResolvedRun, cluster: &'a Cluster) -> CrashWatch<'a> {
-        CrashWatch { options, cluster, scanners: BTreeMap::new(), crashed: None }
+        CrashWatch { options, cluster, scanners: BTreeMap::new(), is_healed: false, crashed: None }
+    }
+
+    /// Notes that all faults are healed, so that an exit is a crash from now on.
+    pub(in crate::run) fn note_heal(&mut self) {
+        self.is_healed = true;
     }
 
     /// Does a part of the run. Returns none if a crash has cancelled that part, or came before it.
@@ -40,6 +49,7 @@ impl<'a> CrashWatch<'a> {
         if !self.options.spec.stop_at_crash || self.options.description().has_own_load() {
             return Some(part.await);
         }
+        self.crashed = self.crashed.or_else(|| self.exited_node());
         if self.crashed.is_some() {
             return None;
         }
@@ -54,6 +64,10 @@ impl<'a> CrashWatch<'a> {
         }
     }
 
+    fn exited_node(&self) -> Option<NodeId> {
+        self.is_healed.then(|| self.cluster.crashed_nodes().pop()).flatten()
+    }
+
     async fn next_crash(&mut self) -> NodeId {
         let description = self.options.description();
         loop {
@@ -64,7 +78,7 @@ impl<'a> CrashWatch<'a> {
                 scanner.finds_defect(&self.cluster.log(*node), description.log_rules())
             };
             let panicked = self.cluster.nodes().iter().copied().find(has_panicked);
-            if let Some(node) = panicked.or_else(|| self.cluster.crashed_nodes().pop()) {
+            if let Some(node) = panicked.or_else(|| self.exited_node()) {
                 return node;
             }
         }
