@@ -10,8 +10,6 @@ use workloads::history::effect::Effects;
 use workloads::history::{Event, EventKind, Process, Value};
 use workloads::workload::Workload;
 
-use super::prepare::resolved::ResolvedRun;
-
 /// Most writes in a row that are dropped. A generator that has no read left gets its way then.
 const DROPPED_MAX: usize = 200;
 
@@ -49,17 +47,6 @@ pub(in crate::run) fn limit(
         return generator;
     }
     Box::new(Limited { generator, effects, only_read, exception, left_out })
-}
-
-/// Drops the operations that `--without-operations` names from the generator of a run's first workload.
-pub(crate) fn leave_out(
-    mut generator: Box<dyn Generator>,
-    run: &ResolvedRun,
-) -> Box<dyn Generator> {
-    let left_out = Vec::from_iter(run.spec.left_out_operations().map(str::to_owned));
-    left_out.iter().for_each(|name| generator.switch(name, false));
-    let effects = run.description().effects(run.first().workload.name).clone();
-    limit(generator, effects, vec![false; run.concurrency], Exception::default(), left_out)
 }
 
 struct Limited {

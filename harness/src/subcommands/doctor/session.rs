@@ -21,9 +21,9 @@ use workloads::history::{Event, EventKind, Process, Value};
 use workloads::workload::Interface;
 
 use super::trial::Trial;
+use crate::run::load::sources;
 use crate::run::phases::convergence;
 use crate::run::phases::one_cluster;
-use crate::run::read_only;
 
 /// Fewest operations, with which the rare functions of a workload occur too.
 const OPERATIONS_MIN: usize = 100;
@@ -95,7 +95,7 @@ impl<'a> Session<'a> {
         );
         Session {
             trial,
-            generator: read_only::leave_out(generator, options),
+            generator: sources::leave_out(generator, options),
             effects: trial.description.effects(options.first().workload.name),
             node: trial.first_served(),
             clients: BTreeMap::new(),
