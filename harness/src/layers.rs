@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use crate::campaign::file_tree::files_below;
+use crate::executor::file_tree::files_below;
 
 /// From the top. A module may import those of later layers only.
 const LAYERS: &[&[&str]] = &[
@@ -14,8 +14,10 @@ const LAYERS: &[&[&str]] = &[
     &["search", "suites", "crash_points"],
     &["night"],
     &["explain", "comparison"],
-    &["findings"],
-    &["campaign"],
+    &["grouping"],
+    &["acceptance"],
+    &["render"],
+    &["executor"],
     &["run"],
     &["scenario"],
     &["failure"],
@@ -35,7 +37,7 @@ const INNER: [Inner; 3] = [
         source: "src",
         parent: &["run"],
         layers: &[
-            &["failures", "judging", "finished"],
+            &["detection", "judging", "finished"],
             &["phases", "watchers", "load", "nodes"],
             &["prepare", "process", "records", "sealed_world", "spec"],
             &["combined", "fail_fast", "logs", "read_only"],
@@ -102,9 +104,8 @@ const INNER: [Inner; 3] = [
     },
 ];
 /// The lines that export released items at their paths. They use none.
-const EXPORTS: [&str; 4] = [
+const EXPORTS: [&str; 3] = [
     "pub use crate::plain_etcd::{EtcdNodes, version};",
-    "pub use crate::compat::commands::findings::*;",
     "pub use crate::compat::cli::*;",
     "pub use crate::compat::run::*;",
 ];
@@ -248,7 +249,7 @@ fn every_form_of_import_is_seen() {
     let released = BTreeSet::from(["run::options".to_owned()]);
     let count =
         |file: &str, source: &str| faults(&module_of(Path::new(file)), source, &released).len();
-    assert_eq!(count("run/mod.rs", "use crate::{usage::a, campaign::{b, c::d}};"), 2);
+    assert_eq!(count("run/mod.rs", "use crate::{usage::a, executor::{b, c::d}};"), 2);
     assert_eq!(count("run/a/b.rs", "fn f() { super::super::super::search::hunt() }"), 1);
     assert_eq!(count("search/a.rs", "use crate::suites::b; use crate::run::options::C;"), 2);
     assert_eq!(count("cli/mod.rs", "use crate::compat::cli::Cli; use crate::commands::a;"), 2);

@@ -35,8 +35,8 @@
 //! simulated worlds. Every fault is undone, even after an error. The history is on disk before it
 //! is judged.
 
+mod acceptance;
 mod bundled;
-mod campaign;
 #[doc(hidden)]
 pub mod cli;
 mod comparison;
@@ -44,10 +44,10 @@ mod compat;
 mod crash_points;
 #[cfg(all(test, feature = "store"))]
 mod documents;
+mod executor;
 mod explain;
 mod failure;
-#[doc(hidden)]
-pub mod findings;
+mod grouping;
 #[doc(hidden)]
 pub mod host;
 #[cfg(test)]
@@ -56,6 +56,7 @@ pub mod library;
 mod night;
 #[cfg(feature = "store")]
 mod planted;
+mod render;
 #[doc(hidden)]
 pub mod run;
 pub mod scenario;
@@ -74,6 +75,8 @@ pub use ::simulation::{self, model_check, worlds};
 pub use {::report, systems, workloads};
 
 pub use self::cli::main;
+#[doc(hidden)]
+pub use self::compat::commands::findings;
 #[doc(hidden)]
 pub use self::compat::root::*;
 pub use self::explain::shrink::{ShrinkSpec, Shrunk};

@@ -21,8 +21,8 @@ use workloads::checker::CheckerInfo;
 use workloads::history::effect::{Effect, Effects};
 use workloads::workload::{Interface, Workload};
 
-use crate::campaign::child_runs::ChildRuns;
 use crate::cli::{guarded, unreadable_run};
+use crate::executor::child_runs::ChildRuns;
 use crate::explain::Progress;
 use crate::explain::shrink::{ShrinkSpec, Shrunk, shrink};
 use crate::explain::why::{Explained, WhySpec, why};

@@ -12,7 +12,7 @@ use serde::de::{
 };
 use serde_json::{Map, Value, json};
 
-use crate::findings::accepted::Entry;
+use crate::acceptance::Entry;
 use crate::run::RunSpec;
 use crate::scenario::Scenario;
 

@@ -15,9 +15,9 @@ use report::exit_code::Exit;
 
 use self::subcommand::Subcommand;
 pub(crate) use self::subcommand::unreadable_run;
-use crate::campaign::pool::NotMade;
 #[doc(hidden)]
 pub use crate::compat::cli::*;
+use crate::executor::pool::NotMade;
 use crate::run::RunSpec;
 use crate::run::prepare::moved;
 use crate::run::spec::adapter_options;

@@ -9,9 +9,9 @@ use crate::explain::shrink::ShrinkSpec;
 use crate::explain::why::WhySpec;
 use crate::run::RunSpec;
 use crate::subcommands::{
-    accept, bench, compare, confirm, crash_points, debug, describe, doctor, exec, findings, hunt,
-    init, list, manual, merge, partial, prune, replay, report, run, sealed_check, serve, shrink,
-    site, suite, trace, why,
+    accept, bench, compare, confirm, crash_points, debug, describe, doctor, exec, hunt, init, list,
+    manual, merge, partial, prune, published_findings, replay, report, run, sealed_check, serve,
+    shrink, site, suite, trace, why,
 };
 use crate::suites::night::SuiteSpec;
 use crate::usage::bad_usage;
@@ -46,7 +46,7 @@ pub(super) enum Subcommand {
     Why(WhySpec),
     /// Record a finding as a known bug, so that it no longer fails CI
     ///
-    /// `hunt`, `suite` and `merge` read accepted-findings.toml, and exit with 0 if they find nothing else.
+    /// `hunt`, `suite` and `merge` read accepted-published_findings.toml, and exit with 0 if they find nothing else.
     Accept(accept::AcceptArgs),
     /// Test whether a finding is fixed, with enough runs to rule out luck
     ///
@@ -76,7 +76,7 @@ pub(super) enum Subcommand {
     ///
     /// Each has a control run; see docs/reference/systems.md. `findings` is an alias.
     #[command(name = "known-anomalies", alias = "findings")]
-    Findings(findings::FindingsSpec),
+    Findings(published_findings::FindingsSpec),
     /// Search for bugs with random workloads, faults and settings
     Hunt(Box<hunt::HuntArgs>),
     /// Compare the availability of systems under partial network partitions
@@ -150,7 +150,7 @@ impl Subcommand {
             Subcommand::Run(spec) => run::run(*spec),
             Subcommand::Hunt(spec) => hunt::run(&spec.into_spec()),
             Subcommand::Suite(spec) => suite::run(&spec),
-            Subcommand::Findings(spec) => findings::run(&spec),
+            Subcommand::Findings(spec) => published_findings::run(&spec),
             Subcommand::Partial(spec) => partial::run(&spec),
             Subcommand::SealedCheck(args) => sealed_check::run(&args),
             Subcommand::Bench(args) => bench::run(*args),

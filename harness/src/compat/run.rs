@@ -63,11 +63,11 @@ pub mod stop {
 
 pub mod run_series {
     use super::RunOptions;
-    pub use crate::campaign::series::RunSeriesError;
+    pub use crate::executor::series::RunSeriesError;
 
     /// Makes all runs of `--runs`. Returns the exit code.
     pub fn run(options: &RunOptions) -> Result<i32, RunSeriesError> {
-        Ok(crate::campaign::series::run(&options.resolved())?.exit_code())
+        Ok(crate::executor::series::run(&options.resolved())?.exit_code())
     }
 }
 

@@ -27,18 +27,18 @@ use sealed::triggers::{Scope, Trigger};
 use workloads::plural::counted;
 
 use self::source::Moments;
-use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::folder::{FolderLock, RUNS};
-use crate::campaign::jobs::{Job, Limits};
-use crate::campaign::machine::Machine;
-use crate::campaign::pool::{Pool, Request, through_scenario};
+use crate::acceptance::{Accepted, AcceptedFile};
+use crate::executor::child_runs::ChildRuns;
+use crate::executor::folder::{FolderLock, RUNS};
+use crate::executor::jobs::{Job, JobLimits};
+use crate::executor::machine::Machine;
+use crate::executor::pool::{Pool, Request, through_scenario};
 use crate::explain::rerun::{self, Rerun, RerunOptions};
-use crate::failure::Faults;
-use crate::findings::accepted::{Accepted, AcceptedFile};
-use crate::findings::expected::EntryReport;
-use crate::findings::green::Standing;
+use crate::failure::FaultEffects;
 use crate::night::controls::Controlled;
 use crate::night::driver::{Driver, Source};
+use crate::night::expected::EntryReport;
+use crate::night::green::Standing;
 use crate::night::history::current_commit;
 use crate::night::judge::Judge;
 use crate::night::triage::Triage;
@@ -196,7 +196,7 @@ impl Search {
             return Ok(None);
         };
         ensure!(!matches!(run.exit, Exit::BadUsage | Exit::HarnessFailure), run.not_made());
-        let evidence = run.evidence_of_history(Faults::Optional);
+        let evidence = run.evidence_of_history(FaultEffects::Optional);
         match Standing::of(&evidence, &accepted.remaining(&evidence), None) {
             Standing::Valid => {
                 judge.harmless_refusals.extend(repetition::refused_calls(run.judged_folder()?))
@@ -268,7 +268,7 @@ pub(crate) fn crash_points(runs: &ChildRuns, args: &CrashPointsSpec) -> anyhow::
     // The moment is the trigger of a finding, so it needs no experiments.
     let triage = Triage::new(folder.clone(), BTreeMap::new(), |_| {});
     let mut driver = Driver::new(runs, folder, &accepted, triage, jobs);
-    driver.run(&mut source, Limits { jobs, ..Limits::ONE_AT_A_TIME })?;
+    driver.run(&mut source, JobLimits { jobs, ..JobLimits::ONE_AT_A_TIME })?;
     let judge = source.judge();
     if judge.valid > 0 && judge.findings.counting().next().is_none() {
         let specs = vec![subject.applied_to(search.spec.clone())];

@@ -12,15 +12,15 @@ use report::{disk_losses, files, recorded_run, words};
 use sealed::triggers::Trigger;
 
 use super::{Crashed, Search};
-use crate::campaign::folder::{INDEX, JUNIT};
-use crate::campaign::jobs::{EndedJob, Job};
-use crate::campaign::page::page;
-use crate::failure::Faults;
-use crate::findings::green::Standing;
+use crate::executor::folder::{INDEX, JUNIT};
+use crate::executor::jobs::{EndedJob, Job};
+use crate::failure::FaultEffects;
 use crate::night::bug_report;
 use crate::night::driver::Source;
+use crate::night::green::Standing;
 use crate::night::judge::{Judge, Purpose};
 use crate::night::triage::Triage;
+use crate::render::page::page;
 use crate::run::process::command_line::{quoted, with_arguments};
 
 pub(super) struct Moments<'a> {
@@ -67,8 +67,8 @@ impl Source for Moments<'_> {
         };
         match self.running.contains(&ended.job.name) {
             // The crash may prevent the run's own faults.
-            true if faults(ended).iter().any(is_crash) => Purpose::Case(Faults::Optional),
-            true => Purpose::Case(Faults::Required),
+            true if faults(ended).iter().any(is_crash) => Purpose::Case(FaultEffects::Optional),
+            true => Purpose::Case(FaultEffects::Required),
             false => Purpose::FollowUp,
         }
     }

@@ -8,8 +8,13 @@
 //! | `why` | from which moment on was its violation certain? |
 //! | `trace` | what did the nodes do around its faults and its violation? |
 
+pub(crate) mod confirmation;
+pub(crate) mod isolate;
+pub(crate) mod kept_test;
+pub(crate) mod oracle;
 pub(crate) mod replay;
 pub(crate) mod rerun;
+pub(crate) mod seeds;
 pub(crate) mod shrink;
 pub(crate) mod trace;
 pub(crate) mod why;

@@ -8,9 +8,9 @@ use report::recorded_run;
 use report::results::RunInfo;
 use serde::{Deserialize, Serialize};
 
-use crate::campaign::pool::cores;
-use crate::findings::accepted::{Accepted, AcceptedFile};
-use crate::findings::kept_test;
+use crate::acceptance::{Accepted, AcceptedFile};
+use crate::executor::pool::cores;
+use crate::explain::kept_test;
 use crate::run::RunSpec;
 use crate::run::prepare::moved;
 use crate::run::prepare::subject::Subject;

@@ -7,7 +7,7 @@ use nemesis::FaultClass;
 use report::exit_code::Exit;
 use serde::{Deserialize, Serialize};
 
-use super::{Needs, Signature};
+use super::{FaultsAndSettings, Signature};
 
 /// The checks that are unknown if a fault did not act, or met no operation.
 const FAULT_CHECKS: [&str; 2] = ["faults", "exercised-under-fault"];
@@ -16,12 +16,13 @@ const FAULT_CHECKS: [&str; 2] = ["faults", "exercised-under-fault"];
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Evidence {
-    pub(crate) conditions: Conditions,
+    pub(crate) conditions: RunConditions,
     pub(crate) failures: Vec<Signature>,
 
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) early: Vec<EarlyFailure>,
-    pub(crate) gaps: Vec<Gap>,
+    #[serde(rename = "gaps")]
+    pub(crate) inconclusive: Vec<InconclusiveCheck>,
 }
 
 /// A failure that was proved before some class of fault began.
@@ -35,13 +36,13 @@ pub(crate) struct EarlyFailure {
 /// The things that happened in a run, whatever was planned.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Conditions {
+pub(crate) struct RunConditions {
     /// The name of the system in its description.
     pub(crate) system: String,
     /// The number of nodes; none in the searches of earlier releases.
     pub(crate) nodes: Option<u16>,
     /// The classes of the faults that began, and all settings.
-    pub(crate) had: Needs,
+    pub(crate) had: FaultsAndSettings,
     /// The kinds of those faults.
     pub(crate) faults: BTreeSet<String>,
     pub(crate) workloads: BTreeSet<String>,
@@ -51,8 +52,8 @@ pub(crate) struct Conditions {
 
 /// A reason why a run does not show that its system is correct.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Gap {
-    pub(crate) kind: GapKind,
+pub(crate) struct InconclusiveCheck {
+    pub(crate) kind: InconclusiveKind,
     pub(crate) check: String,
     /// None if it concerns all workloads of the run.
     pub(crate) workload: Option<String>,
@@ -61,26 +62,27 @@ pub(crate) struct Gap {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum GapKind {
+pub(crate) enum InconclusiveKind {
     /// Breakwater's attempt missed, as when a fault did not act. Another run makes up for it.
-    Missed,
+    #[serde(rename = "missed")]
+    NothingTested,
     /// The run may have a failure that no check could decide. No other run makes up for it.
     Undecided,
 }
 
 /// Whether a run needs evidence about its faults to be valid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Faults {
+pub(crate) enum FaultEffects {
     /// Each must have acted on operations.
     Required,
     /// The caller leaves faults out on purpose, or does not depend on their effect.
     Optional,
 }
 
-impl Faults {
+impl FaultEffects {
     /// Whether a run is only valid if this check is.
     pub(crate) fn require(self, check: &str) -> bool {
-        self == Faults::Required || !FAULT_CHECKS.contains(&check)
+        self == FaultEffects::Required || !FAULT_CHECKS.contains(&check)
     }
 }
 
@@ -90,7 +92,7 @@ impl Evidence {
         match self.violations().next() {
             Some(_) => Exit::Invalid,
             None if !self.failures.is_empty() => Exit::NotRecovered,
-            None if !self.gaps.is_empty() => Exit::Unknown,
+            None if !self.inconclusive.is_empty() => Exit::Unknown,
             None => Exit::Valid,
         }
     }
@@ -101,7 +103,7 @@ impl Evidence {
 
     /// The settings of the run, and the faults that can have a part in each of these failures. A loss
     /// looks like a stale read at first, so it counts from the first stale read of its workload.
-    pub(crate) fn had_before(&self, failures: &[Signature]) -> Needs {
+    pub(crate) fn had_before(&self, failures: &[Signature]) -> FaultsAndSettings {
         let mut had = self.conditions.had.clone();
         let stale_reads = Vec::from_iter(failures.iter().filter_map(Signature::as_stale_read));
         let is_given = |early: &&EarlyFailure| {
@@ -115,15 +117,15 @@ impl Evidence {
 
     /// The failures behind which other failures could hide. A check that fails as a whole hides little if
     /// another check of its workload names each anomaly.
-    pub(crate) fn spoilers(&self) -> impl Iterator<Item = &Signature> {
+    pub(crate) fn masking_failures(&self) -> impl Iterator<Item = &Signature> {
         self.failures.iter().filter(|failure| {
             let names_it = |other: &Signature| {
                 other.workload.is_some()
                     && other.workload == failure.workload
                     && other.check != failure.check
-                    && !other.spoils_run()
+                    && !other.may_mask_others()
             };
-            failure.spoils_run() && !self.failures.iter().any(names_it)
+            failure.may_mask_others() && !self.failures.iter().any(names_it)
         })
     }
 }
@@ -132,7 +134,7 @@ impl Evidence {
 impl fmt::Display for Evidence {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let checks = BTreeSet::from_iter(self.violations().map(|failure| failure.check.as_str()));
-        match self.gaps.first() {
+        match self.inconclusive.first() {
             _ if !checks.is_empty() => {
                 write!(formatter, "invalid by {}", Vec::from_iter(checks).join(", "))
             }
@@ -148,10 +150,10 @@ impl fmt::Display for Evidence {
     }
 }
 
-impl Gap {
+impl InconclusiveCheck {
     /// A gap of the whole run.
-    pub(crate) fn new(kind: GapKind, check: &str, reason: String) -> Gap {
-        Gap { kind, check: check.to_owned(), workload: None, reason }
+    pub(crate) fn new(kind: InconclusiveKind, check: &str, reason: String) -> InconclusiveCheck {
+        InconclusiveCheck { kind, check: check.to_owned(), workload: None, reason }
     }
 }
 
@@ -159,11 +161,11 @@ impl Gap {
 impl Evidence {
     /// A run of `register` on the system `db`, with these kinds of fault and settings.
     pub(crate) fn example(had: &[&str], failures: &[&str]) -> Evidence {
-        let conditions = Conditions {
+        let conditions = RunConditions {
             system: "db".to_owned(),
-            had: Needs::example(had),
+            had: FaultsAndSettings::example(had),
             workloads: ["register".to_owned()].into(),
-            ..Conditions::default()
+            ..RunConditions::default()
         };
         Evidence {
             conditions,

@@ -6,8 +6,10 @@
 //! ```
 
 mod evidence;
-mod needs;
+mod faults_and_settings;
 mod signature;
+pub(crate) mod title;
+mod trigger;
 
 use std::ops::Range;
 
@@ -16,9 +18,12 @@ use serde::{Deserialize, Serialize};
 use systems::ClientFailure;
 use workloads::checker::{Check, CounterexampleOperation, Verdict};
 
-pub(crate) use self::evidence::{Conditions, EarlyFailure, Evidence, Faults, Gap, GapKind};
-pub(crate) use self::needs::Needs;
+pub(crate) use self::evidence::{
+    EarlyFailure, Evidence, FaultEffects, InconclusiveCheck, InconclusiveKind, RunConditions,
+};
+pub(crate) use self::faults_and_settings::FaultsAndSettings;
 pub(crate) use self::signature::{ANY, SIGNALLED, Signature, without_numbers};
+pub(crate) use self::trigger::Trigger;
 
 /// The checks whose failures are no anomalies of a history.
 pub(crate) const ASSERTIONS: &str = report::assertions::NAME;
@@ -33,6 +38,10 @@ pub(crate) const START: &str = "start";
 pub(crate) const STARVED: &str = "starved";
 pub(crate) const TERMS: &str = "terms";
 
+/// The check name under which a run is inconclusive if the harness failed or left no results.
+pub(crate) const HARNESS: &str = "harness";
+/// The check name under which a run is inconclusive if it exited with a usage error (254).
+pub(crate) const USAGE: &str = "usage";
 /// The first request to a node that should have recovered.
 const STATUS: &str = "status";
 

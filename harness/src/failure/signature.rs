@@ -191,6 +191,11 @@ impl Signature {
         is_violation.then(|| Signature { anomaly: Some(STALE_READ.to_owned()), ..self.clone() })
     }
 
+    /// Whether the cluster missed the time limit of its start, although no node exited.
+    pub(crate) fn is_slow_start(&self) -> bool {
+        self.check == START && self.ended.is_none()
+    }
+
     pub(crate) fn is_stale_read(&self) -> bool {
         self.anomaly.as_deref() == Some(STALE_READ)
     }
@@ -215,7 +220,7 @@ impl Signature {
 
     /// Whether other defects could hide behind it, so that its run is no valid run even if this
     /// failure is accepted.
-    pub(crate) fn spoils_run(&self) -> bool {
+    pub(crate) fn may_mask_others(&self) -> bool {
         [RECOVERY, SPIN, START].contains(&self.check.as_str())
             || self.is_of_data() && self.is_whole_check()
     }

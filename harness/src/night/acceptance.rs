@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use super::finding::Finding;
 use super::findings::Findings;
 use super::occurrences::Occurrence;
-use crate::findings::accepted::{Accepted, Label};
-use crate::findings::expected::EntryReport;
+use crate::acceptance::{Accepted, Label};
+use crate::night::expected::EntryReport;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Acceptance {
@@ -105,7 +105,7 @@ impl std::fmt::Display for Standing<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::findings::accepted::Entry;
+    use crate::acceptance::Entry;
 
     const STALE: &str = "check = 'set', anomaly = 'stale-read'";
 

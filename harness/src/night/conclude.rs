@@ -8,9 +8,9 @@ use super::finding::Finding;
 use super::findings::suspicion;
 use super::item::{Conclusion, Item, Kind, Note};
 use super::judge::Judge;
-use crate::campaign::shards::Merged;
+use crate::executor::jobs::RETRIES_MAX;
+use crate::executor::shards::Merged;
 use crate::failure::{CRASH, RECOVERY};
-use crate::findings::green::RETRIES_MAX;
 
 /// Most cases that a sentence names.
 const SUBJECTS_MAX: usize = 5;

@@ -12,8 +12,8 @@ use workloads::workload::Workload;
 
 use super::item::Item;
 use super::untested::Untested;
-use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::controls::{self, Control, Observed};
+use crate::executor::child_runs::ChildRuns;
+use crate::executor::controls::{self, Control, Observed};
 use crate::run::{RunSpec, combined};
 
 /// The folder in a night with the logs of controls that failed.

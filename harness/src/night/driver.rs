@@ -8,11 +8,12 @@ use std::time::{Duration, Instant};
 use super::explain::explain;
 use super::judge::{Judge, Purpose, Seen};
 use super::triage::{Deadlines, Triage};
-use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::jobs::{EndedJob, Job, Limits, execute, expected};
-use crate::findings::accepted::Accepted;
-use crate::findings::expected::Stage;
-use crate::findings::green::{RETRIES_MAX, Standing};
+use crate::acceptance::Accepted;
+use crate::executor::child_runs::ChildRuns;
+use crate::executor::jobs::RETRIES_MAX;
+use crate::executor::jobs::{EndedJob, Job, JobLimits, execute, expected};
+use crate::night::expected::Stage;
+use crate::night::green::Standing;
 use crate::run::World;
 use crate::run::prepare::subject::Subject;
 
@@ -92,7 +93,7 @@ impl<'a> Driver<'a> {
     }
 
     /// Makes the runs of the source.
-    pub(crate) fn run(&mut self, source: &mut dyn Source, limits: Limits) -> anyhow::Result<()> {
+    pub(crate) fn run(&mut self, source: &mut dyn Source, limits: JobLimits) -> anyhow::Result<()> {
         self.grace = limits.grace.unwrap_or(GRACE);
         self.execute(source, limits, |source, triage| source.next(triage))
     }
@@ -178,16 +179,16 @@ impl<'a> Driver<'a> {
         explain(self.runs, self.root, source, self.accepted, end, self.jobs)
     }
 
-    fn deciding_limits(&self) -> Limits {
+    fn deciding_limits(&self) -> JobLimits {
         let enough = Instant::now() + (self.longest * DECIDING_RUNS).max(DECIDING_MIN);
         let deadline = Some(self.finish_by.map_or(enough, |end| end.min(enough)));
-        Limits { jobs: self.jobs, deadline, grace: Some(self.grace), reruns: 0 }
+        JobLimits { jobs: self.jobs, deadline, grace: Some(self.grace), reruns: 0 }
     }
 
     fn execute(
         &mut self,
         source: &mut dyn Source,
-        limits: Limits,
+        limits: JobLimits,
         mut next: impl FnMut(&mut dyn Source, &mut Triage) -> Vec<Job>,
     ) -> anyhow::Result<()> {
         let Driver { runs, root, .. } = *self;

@@ -9,17 +9,17 @@ use report::trace::Trace;
 
 use super::driver::Source;
 use super::finding::{Finding, Stage};
-use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::file_tree::remove_folder;
-use crate::campaign::pool::cores;
+use crate::acceptance::Accepted;
+use crate::executor::child_runs::ChildRuns;
+use crate::executor::file_tree::remove_folder;
+use crate::executor::pool::cores;
+use crate::explain::kept_test::KeptTest;
+use crate::explain::oracle::Oracle;
+use crate::explain::seeds::{Seeds, is_measured};
 use crate::explain::shrink::{self, Goal, ShrinkSpec};
 use crate::explain::why::{self, WhySpec};
 use crate::explain::{Progress, trace};
-use crate::failure::Faults;
-use crate::findings::accepted::Accepted;
-use crate::findings::kept_test::KeptTest;
-use crate::findings::oracle::Oracle;
-use crate::findings::seeds::{Seeds, is_measured};
+use crate::failure::FaultEffects;
 
 /// One kind of work on all findings.
 struct Pass {
@@ -122,7 +122,7 @@ impl Explainer<'_> {
             oracle: &Oracle {
                 wanted: vec![finding.lead.anywhere()],
                 accepted: self.accepted.clone(),
-                faults: Faults::Required,
+                faults: FaultEffects::Required,
             },
             folder: &folder,
             jobs: self.jobs.into(),

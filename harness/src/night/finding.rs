@@ -13,19 +13,20 @@ use workloads::checker::checker;
 
 use super::item::Age;
 use super::occurrences::{FEW_RUNS, Occurrence, Occurrences};
-use super::trial::Trial;
+use super::trial::GeneratedCase;
 
-use crate::campaign::run_record::relative;
+use crate::acceptance::{Accepted, Entry, Label};
+use crate::executor::run_record::relative;
+use crate::failure::title;
 use crate::failure::{
-    ASSERTIONS, COMMANDS, Evidence, Failure, Needs, RECOVERY, SPIN, START, Signature, TERMS,
-    is_limit,
+    ASSERTIONS, COMMANDS, Evidence, Failure, FaultsAndSettings, RECOVERY, SPIN, START, Signature,
+    TERMS, is_limit,
 };
-use crate::findings::accepted::{Accepted, Entry, Label};
-use crate::findings::groups::{self, Group};
-use crate::findings::{green, title};
+use crate::grouping::{self, FailureGroup};
+use crate::night::green;
 use crate::run::process::command_line;
 use crate::run::sealed_world::repetition;
-use crate::run::{World, failures};
+use crate::run::{World, detection};
 use crate::scenario::{Rate, Symptom};
 
 /// A run is repeated until it has had its failure so often again, or until the most repetitions.
@@ -82,7 +83,7 @@ pub(crate) struct Finding {
     pub(crate) occurrences: Occurrences,
     /// None unless experiments have isolated them.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) needs: Option<Needs>,
+    pub(crate) needs: Option<FaultsAndSettings>,
     /// Settings of its runs of which the experiments have shown nothing.
     pub(crate) untested: BTreeSet<String>,
     /// The crashes and failed recoveries that its smallest scenario has shown with any seed.
@@ -133,7 +134,7 @@ pub(crate) struct Finding {
     /// Whether its run was sealed; runs of earlier releases say that in `trial` only.
     in_sealed_world: bool,
     /// The choices for that run; none unless the search drew it.
-    trial: Option<Trial>,
+    trial: Option<GeneratedCase>,
     /// Number of runs with it, without repetitions.
     pub(crate) times: u64,
     /// Number of repetitions, and of those that had the failure again.
@@ -159,7 +160,7 @@ pub(crate) struct Finding {
 impl Finding {
     /// Every failure of a run is in exactly one of these. Each entry gets its own finding.
     pub(crate) fn from_run(run: &JudgedRun<'_>, accepted: &Accepted) -> Vec<Finding> {
-        let recorded = failures::read(&run.root.join(run.folder));
+        let recorded = detection::read(&run.root.join(run.folder));
         let mut by_entry: BTreeMap<Option<Label>, Vec<Failure>> = BTreeMap::new();
         for signature in &run.evidence.failures {
             let failure = recorded.iter().find(|failure| failure.signature == *signature).cloned();
@@ -172,9 +173,9 @@ impl Finding {
         }
         let mut all = Vec::new();
         for (label, failures) in by_entry {
-            let mut groups: Vec<Group> = Vec::new();
-            for group in groups::groups(failures) {
-                let takes = |known: &&mut Group| {
+            let mut groups: Vec<FailureGroup> = Vec::new();
+            for group in grouping::group_failures(failures) {
+                let takes = |known: &&mut FailureGroup| {
                     label.is_some() || known.lead.signature.resembles(&group.lead.signature)
                 };
                 match groups.iter_mut().find(takes) {
@@ -193,7 +194,7 @@ impl Finding {
         all
     }
 
-    fn new(run: &JudgedRun<'_>, group: &Group) -> Finding {
+    fn new(run: &JudgedRun<'_>, group: &FailureGroup) -> Finding {
         let folder = Some(run.folder.to_owned());
         let occurrence = Occurrence {
             run: run.evidence.clone(),
@@ -253,7 +254,7 @@ impl Finding {
     }
 
     /// Adds the choices for its run, and the command that makes the run from those.
-    pub(crate) fn with_trial(self, trial: Trial, command: &str) -> Finding {
+    pub(crate) fn with_trial(self, trial: GeneratedCase, command: &str) -> Finding {
         // Steps would fill the screen.
         let is_readable = trial.spec.steps.is_empty() || self.lead.check == START;
         Finding {
@@ -276,7 +277,7 @@ impl Finding {
             Some(Finding::shown_by(
                 root,
                 folder,
-                &groups::named_in(&root.join(folder), run.own.first()?)?,
+                &detection::find(&root.join(folder), run.own.first()?)?,
             ))
         })?;
         let new = new.with_occurrences(self.occurrences.extract(is_moved));
@@ -290,7 +291,7 @@ impl Finding {
     /// Makes the run in this folder its smallest run, if that has its failure.
     pub(crate) fn set_smallest(&mut self, root: &Path, folder: &Path, stage: Stage) {
         let below = folder.canonicalize().ok().and_then(|folder| relative(root, &folder));
-        if let Some((below, failure)) = below.zip(groups::named_in(folder, &self.lead.anywhere())) {
+        if let Some((below, failure)) = below.zip(detection::find(folder, &self.lead.anywhere())) {
             self.shrunk = Some(Box::new(Finding::shown_by(root, &below, &failure)));
             self.stage = stage;
             self.rate = None;
@@ -298,7 +299,7 @@ impl Finding {
         }
     }
 
-    pub(crate) fn trial(&self) -> Option<&Trial> {
+    pub(crate) fn trial(&self) -> Option<&GeneratedCase> {
         self.trial.as_ref()
     }
 
@@ -394,14 +395,18 @@ impl Finding {
         self.needs_posix &= self.occurrences.common_settings().contains("--disk-model=posix");
         let Some(needs) = &mut self.needs else { return };
         for had in self.occurrences.iter().map(|seen| &seen.run.conditions.had) {
-            let asked = Needs { settings: &needs.settings | &self.untested, ..Needs::default() };
+            let asked = FaultsAndSettings {
+                settings: &needs.settings | &self.untested,
+                ..FaultsAndSettings::default()
+            };
             for setting in
                 asked.settings.iter().filter(|setting| !had.meet_setting(setting, &asked))
             {
                 needs.settings.remove(setting);
                 self.untested.remove(setting);
-                let instead =
-                    had.settings.iter().find(|own| Needs::name_of(own) == Needs::name_of(setting));
+                let instead = had.settings.iter().find(|own| {
+                    FaultsAndSettings::name_of(own) == FaultsAndSettings::name_of(setting)
+                });
                 self.untested.extend(
                     instead.into_iter().flat_map(|instead| [setting.clone(), instead.clone()]),
                 );
@@ -456,7 +461,7 @@ impl Finding {
     }
 
     /// Whether this run is its example. Several findings can share a run.
-    pub(crate) fn has_run(&self, trial: &Trial, seed: u64) -> bool {
+    pub(crate) fn has_run(&self, trial: &GeneratedCase, seed: u64) -> bool {
         self.seed == seed && self.trial.as_ref() == Some(trial)
     }
 

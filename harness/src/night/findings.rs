@@ -10,7 +10,7 @@ use report::words;
 use serde::{Deserialize, Serialize};
 
 use super::finding::{Finding, Id};
-use super::trial::Trial;
+use super::trial::GeneratedCase;
 use crate::failure::{RECOVERY, Signature};
 
 /// Most steps of an explanation that are printed.
@@ -18,7 +18,7 @@ const STEPS_MAX: usize = 6;
 
 /// A run that is made again, to confirm a finding.
 pub(crate) struct Repetition<'a> {
-    pub(crate) trial: &'a Trial,
+    pub(crate) trial: &'a GeneratedCase,
     pub(crate) seed: u64,
     /// A name that no other repetition has.
     pub(crate) name: String,
@@ -229,7 +229,7 @@ fn details(finding: &Finding) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::failure::Needs;
+    use crate::failure::FaultsAndSettings;
     use crate::run::{RunSpec, World};
 
     const LOST: &str = "check = 'set', anomaly = 'lost-element'";
@@ -238,7 +238,7 @@ mod tests {
 
     fn needing(needs: &[&str], failures: &[&str]) -> Finding {
         let mut finding = Finding::example("run", needs, failures);
-        finding.needs = Some(Needs::example(needs));
+        finding.needs = Some(FaultsAndSettings::example(needs));
         finding
     }
 
@@ -300,7 +300,7 @@ mod tests {
     fn a_finding_is_repeated_until_it_is_confirmed_also_in_a_continued_search() {
         let in_world = |world| {
             Finding::example("run", &[], &[LOST])
-                .with_trial(Trial::new(RunSpec::default().world(world)), "")
+                .with_trial(GeneratedCase::new(RunSpec::default().world(world)), "")
         };
         let mut findings = Findings(vec![in_world(World::Real)]);
         assert!(findings.start_repetition().is_some() && findings.start_repetition().is_none());

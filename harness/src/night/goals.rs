@@ -6,7 +6,7 @@ use report::assertions::Assertions;
 use report::words;
 use serde::{Deserialize, Serialize};
 
-use crate::campaign::maps::join_maps;
+use crate::executor::maps::join_maps;
 
 /// Most assertions that are kept. A program may put values into its messages.
 const GOALS_MAX: usize = 10_000;

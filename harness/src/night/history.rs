@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::finding::Finding;
 use super::item::{Age, Item, Kind, Status};
 use super::judge::Judge;
-use crate::failure::Needs;
-use crate::findings::green::Account;
+use crate::failure::FaultsAndSettings;
+use crate::night::green::Account;
 
 /// Most earlier nights that are compared. A failure carries its commits from night to night.
 pub(crate) const NIGHTS_MAX: usize = 7;
@@ -138,7 +138,10 @@ impl Judge {
         };
         // A case has its faults, but a search draws them.
         let has_trigger = |account: &Account| {
-            let had = Needs { faults: account.faults.clone(), ..Needs::default() };
+            let had = FaultsAndSettings {
+                faults: account.faults.clone(),
+                ..FaultsAndSettings::default()
+            };
             let mut runs = finding.occurrences.iter().peekable();
             runs.peek().is_none()
                 || runs.any(|seen| {

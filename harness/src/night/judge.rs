@@ -15,15 +15,15 @@ use super::history::History;
 use super::limits::DecidedLimits;
 use super::portable;
 use super::test_commands::TestCommands;
-use super::trial::Trial;
+use super::trial::GeneratedCase;
 use super::unjudged::Unjudged;
 use super::untested::Untested;
 use super::usual_lines::UsualLines;
-use crate::campaign::run_record::RunRecord;
-use crate::campaign::shards::Part;
-use crate::failure::{Evidence, Faults, START, Signature, is_limit};
-use crate::findings::accepted::Accepted;
-use crate::findings::green::{Account, Ledger, Standing};
+use crate::acceptance::Accepted;
+use crate::executor::run_record::RunRecord;
+use crate::executor::shards::Part;
+use crate::failure::{Evidence, FaultEffects, START, Signature, is_limit};
+use crate::night::green::{Account, Ledger, Standing};
 use crate::run::process::command_line;
 use crate::run::records::recorded_images;
 use crate::run::sealed_world::repetition;
@@ -32,9 +32,9 @@ use crate::run::{RunSpec, combined};
 /// The reason why a run was made.
 pub(crate) enum Purpose {
     /// A case of a suite, or a moment of `crash-points`. It needs a valid run as a whole.
-    Case(Faults),
+    Case(FaultEffects),
     /// A run of a search. Each of its workloads needs a valid run.
-    Drawn(Box<Trial>, Faults),
+    Drawn(Box<GeneratedCase>, FaultEffects),
     /// A run about a known failure, which counts only with another failure.
     FollowUp,
 }
@@ -116,9 +116,9 @@ impl Judge {
         let (case, faults) = match purpose {
             Purpose::Case(faults) => (Some(record.case.as_str()), *faults),
             Purpose::Drawn(_, faults) => (None, *faults),
-            Purpose::FollowUp => (None, Faults::Required),
+            Purpose::FollowUp => (None, FaultEffects::Required),
         };
-        evidence.gaps.retain(|gap| faults.require(&gap.check));
+        evidence.inconclusive.retain(|gap| faults.require(&gap.check));
         if evidence.conditions.workloads.is_empty() {
             evidence
                 .conditions
@@ -126,7 +126,7 @@ impl Judge {
                 .extend(combined::parts(&spec.workload).map(str::to_owned));
         }
         // The cluster has had the time that a busy machine took from it.
-        if evidence.gaps.iter().any(|gap| gap.check == START) {
+        if evidence.inconclusive.iter().any(|gap| gap.check == START) {
             evidence.failures.push(Signature::of_check(START));
         }
         let folder = record.folder.as_deref().unwrap_or_default();
@@ -178,7 +178,7 @@ impl Judge {
             self.limits.add(&root.join(folder));
             found = found
                 .into_iter()
-                .map(|it| it.with_trial(Trial::clone(trial), &record.command))
+                .map(|it| it.with_trial(GeneratedCase::clone(trial), &record.command))
                 .collect();
         }
         Taken { standing: Some(standing), news: self.admit(root, found) }

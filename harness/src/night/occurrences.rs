@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::failure::{Evidence, Needs, Signature};
-use crate::findings::accepted::{Accepted, Label};
+use crate::acceptance::{Accepted, Label};
+use crate::failure::{Evidence, FaultsAndSettings, Signature};
 
 /// Number of runs of a finding that keep their files, besides the runs that show something new.
 pub(crate) const FEW_RUNS: usize = 3;
@@ -35,7 +35,7 @@ pub(crate) struct Occurrences(Vec<Occurrence>);
 
 impl Occurrence {
     /// The settings, and the faults that can have a part in its first failure.
-    pub(crate) fn had(&self) -> Needs {
+    pub(crate) fn had(&self) -> FaultsAndSettings {
         self.run.had_before(&self.own[..self.own.len().min(1)])
     }
 

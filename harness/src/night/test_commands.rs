@@ -11,7 +11,7 @@ use systems::Adapter;
 use systems::own_load::{FIRST, is_check};
 
 use super::untested::Untested;
-use crate::campaign::maps::join_maps;
+use crate::executor::maps::join_maps;
 
 /// The commands by their names; empty for a system with a client.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

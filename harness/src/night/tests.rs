@@ -2,11 +2,11 @@ use std::path::Path;
 
 use super::item::{Conclusion, Item, Status};
 use super::judge::{Judge, Purpose, Seen};
-use crate::campaign::controls::{Control, Observed};
-use crate::campaign::machine::Lack;
-use crate::campaign::run_record::RunRecord;
-use crate::failure::{Evidence, Faults, Gap, GapKind};
-use crate::findings::accepted::{Accepted, Entry};
+use crate::acceptance::{Accepted, Entry};
+use crate::executor::controls::{Control, Observed};
+use crate::executor::machine::MissingCapability;
+use crate::executor::run_record::RunRecord;
+use crate::failure::{Evidence, FaultEffects, InconclusiveCheck, InconclusiveKind};
 use crate::run::RunSpec;
 
 const PANIC: &str = "check = 'crash', message = 'the segment has vanished'";
@@ -20,8 +20,11 @@ fn run(failures: &[&str]) -> Evidence {
     Evidence::example(&["kill"], failures)
 }
 
-fn gap(kind: GapKind, check: &str) -> Evidence {
-    Evidence { gaps: vec![Gap::new(kind, check, "a reason".to_owned())], ..run(&[]) }
+fn gap(kind: InconclusiveKind, check: &str) -> Evidence {
+    Evidence {
+        inconclusive: vec![InconclusiveCheck::new(kind, check, "a reason".to_owned())],
+        ..run(&[])
+    }
 }
 
 fn take(judge: &mut Judge, purpose: &Purpose, case: &str, evidence: &Evidence) {
@@ -43,8 +46,9 @@ fn take(judge: &mut Judge, purpose: &Purpose, case: &str, evidence: &Evidence) {
 
 fn suite(runs: &[(&str, Evidence)]) -> Judge {
     let mut judge = Judge::default();
-    runs.iter()
-        .for_each(|(case, run)| take(&mut judge, &Purpose::Case(Faults::Required), case, run));
+    runs.iter().for_each(|(case, run)| {
+        take(&mut judge, &Purpose::Case(FaultEffects::Required), case, run)
+    });
     judge
 }
 
@@ -55,7 +59,7 @@ fn code(judge: &Judge) -> i32 {
 #[test]
 fn the_same_evidence_gives_the_same_items_under_every_source_sharded_or_not() {
     let valid = || run(&[]);
-    let missed = |check| gap(GapKind::Missed, check);
+    let missed = |check| gap(InconclusiveKind::NothingTested, check);
     let table: [(Vec<Evidence>, i32, &[&str]); 16] = [
         (vec![], 2, &["no run was judged"]),
         (vec![valid()], 0, &[]),
@@ -66,7 +70,7 @@ fn the_same_evidence_gives_the_same_items_under_every_source_sharded_or_not() {
         (vec![run(&["check = 'progress'"]), valid()], 2, &["Endless loop"]),
         (vec![missed("exercised"), valid()], 0, &[]),
         (vec![missed("exercised"); 2], 2, &["register had no valid run in 2 attempts: a reason"]),
-        (vec![gap(GapKind::Undecided, "recovery"), valid()], 2, &["1 undecided run"]),
+        (vec![gap(InconclusiveKind::Undecided, "recovery"), valid()], 2, &["1 undecided run"]),
         (vec![missed("harness"), valid()], 0, &[]),
         (vec![missed("harness")], 255, &["no valid run"]),
         (vec![missed("usage")], 254, &["no valid run"]),
@@ -76,9 +80,9 @@ fn the_same_evidence_gives_the_same_items_under_every_source_sharded_or_not() {
     ];
     // The purposes of the runs of `suite`, `crash-points` and `hunt`.
     let purposes = [
-        Purpose::Case(Faults::Required),
-        Purpose::Case(Faults::Optional),
-        Purpose::Drawn(Box::default(), Faults::Required),
+        Purpose::Case(FaultEffects::Required),
+        Purpose::Case(FaultEffects::Optional),
+        Purpose::Drawn(Box::default(), FaultEffects::Required),
     ];
     for (runs, code, titles) in table {
         let mut results = Vec::new();
@@ -113,7 +117,10 @@ fn the_same_evidence_gives_the_same_items_under_every_source_sharded_or_not() {
 
 #[test]
 fn a_valid_run_makes_up_only_for_misses_of_its_own_case() {
-    assert_eq!(code(&suite(&[("a", gap(GapKind::Missed, "faults")), ("b", run(&[]))])), 2);
+    assert_eq!(
+        code(&suite(&[("a", gap(InconclusiveKind::NothingTested, "faults")), ("b", run(&[]))])),
+        2
+    );
     assert_eq!(code(&suite(&[("a", run(&[READ_ONLY])), ("b", run(&[]))])), 0);
 }
 
@@ -130,7 +137,7 @@ fn a_gap_of_one_shard_fails_the_night_until_the_line_that_it_names_waives_it() {
     };
     let passed = with_control(Observed::Noticed { verdict: "invalid".to_owned() });
     let mut weak = passed.clone();
-    let lack = Lack { reason: "no FUSE".to_owned(), remedy: "modprobe".to_owned() };
+    let lack = MissingCapability { reason: "no FUSE".to_owned(), remedy: "modprobe".to_owned() };
     weak.untested
         .lacks
         .extend(["power-loss", "disk-full"].map(|kind| (kind.to_owned(), lack.clone())));
@@ -184,7 +191,7 @@ fn a_failure_is_gone_only_if_tonight_could_have_shown_it() {
     use Status::{Gone, New, NotRun};
     let search = |run: Evidence| {
         let mut judge = Judge::default();
-        take(&mut judge, &Purpose::Drawn(Box::default(), Faults::Required), "1", &run);
+        take(&mut judge, &Purpose::Drawn(Box::default(), FaultEffects::Required), "1", &run);
         judge
     };
     let case = |failures| suite(&[("a", run(failures))]);

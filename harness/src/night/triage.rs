@@ -10,15 +10,15 @@ use platform::output;
 use super::finding::{Finding, Id, Stage};
 use super::findings::Findings;
 use super::judge::Judge;
-use crate::campaign::folder::RUNS;
-use crate::campaign::jobs::{EndedJob, Job, ends_by};
-use crate::campaign::pool::through_scenario;
-use crate::campaign::run_record::relative;
-use crate::failure::{RECOVERY, START};
-use crate::findings::accepted::Accepted;
-use crate::findings::groups;
-use crate::findings::isolate::{Baseline, Specimen, Trigger, Wanted, in_real_world};
+use crate::acceptance::Accepted;
+use crate::executor::folder::RUNS;
+use crate::executor::jobs::{EndedJob, Job, ends_by};
+use crate::executor::pool::through_scenario;
+use crate::executor::run_record::relative;
+use crate::explain::isolate::{Baseline, Isolation, Wanted, in_real_world};
+use crate::failure::{RECOVERY, START, Trigger};
 use crate::run::RunSpec;
+use crate::run::detection;
 
 /// Runs in the real world for a suspect, and for a finding whose refusals valid runs have too.
 const REAL_RUNS_OF_A_SUSPECT: u32 = 3;
@@ -35,7 +35,7 @@ pub(crate) struct Deadlines {
 /// A finding whose experiments have begun.
 struct Case {
     id: Id,
-    specimen: Specimen,
+    specimen: Isolation,
     /// The time of its runs so far. The case with the least time gets the next run.
     spent: Duration,
 }
@@ -172,7 +172,7 @@ impl Triage {
                 evidence.failures.iter().any(|seen| {
                     finding.is_about(seen) || finding.is_spin() && seen.check == RECOVERY
                 }) || finding.lead.check == START
-                    && evidence.gaps.iter().any(|gap| gap.check == START);
+                    && evidence.inconclusive.iter().any(|gap| gap.check == START);
             finding.in_real_world.runs += 1;
             finding.in_real_world.failed += u32::from(has_failed);
             finding.is_written = false;
@@ -194,9 +194,9 @@ impl Triage {
                 continue;
             }
             let run = self.root.join(finding.smallest().folder.as_deref().unwrap_or_default());
-            let failure = groups::named_in(&run, &finding.lead.anywhere());
+            let failure = detection::find(&run, &finding.lead.anywhere());
             let baseline = finding.system().and_then(|system| self.baselines.get(system));
-            match failure.and_then(|failure| Specimen::new(&run, &failure, baseline?).ok()) {
+            match failure.and_then(|failure| Isolation::new(&run, &failure, baseline?).ok()) {
                 Some(specimen) => {
                     self.cases.push(Case { id: finding.id, specimen, spent: Duration::ZERO })
                 }

@@ -11,29 +11,29 @@ const NO_FAULTS: &str = "none";
 
 /// The choices for one run.
 #[derive(Debug, Clone)]
-pub(crate) struct Trial {
+pub(crate) struct GeneratedCase {
     /// The run without its system and its seed.
     pub(crate) spec: RunSpec,
     /// The options that count as choices also if they have their default values.
     pub(crate) drawn: BTreeSet<String>,
 }
 
-impl Default for Trial {
-    fn default() -> Trial {
-        Trial::new(RunSpec::default().faults(NO_FAULTS))
+impl Default for GeneratedCase {
+    fn default() -> GeneratedCase {
+        GeneratedCase::new(RunSpec::default().faults(NO_FAULTS))
     }
 }
 
-impl PartialEq for Trial {
-    fn eq(&self, other: &Trial) -> bool {
+impl PartialEq for GeneratedCase {
+    fn eq(&self, other: &GeneratedCase) -> bool {
         self.spec == other.spec
     }
 }
 
-impl Trial {
+impl GeneratedCase {
     /// A trial whose choices are the options that differ from their defaults.
-    pub(crate) fn new(spec: RunSpec) -> Trial {
-        Trial { spec, drawn: BTreeSet::new() }
+    pub(crate) fn new(spec: RunSpec) -> GeneratedCase {
+        GeneratedCase { spec, drawn: BTreeSet::new() }
     }
 
     /// Its kinds of fault, without those of its steps.
@@ -63,7 +63,7 @@ impl Trial {
 }
 
 #[derive(Serialize, Deserialize)]
-struct StoredTrial {
+struct StoredCase {
     workload: String,
     faults: Vec<String>,
     /// Values by the long names of their options.
@@ -73,20 +73,20 @@ struct StoredTrial {
     steps: Vec<String>,
 }
 
-impl StoredTrial {
-    fn into_trial(self) -> Result<Trial, BadUsage> {
+impl StoredCase {
+    fn into_trial(self) -> Result<GeneratedCase, BadUsage> {
         let mut spec = RunSpec::default().workload(&self.workload);
         self.options.iter().try_for_each(|(name, value)| spec.set_from_text(name, value))?;
         self.steps.iter().try_for_each(|step| spec.set_from_text("step", step))?;
-        let mut trial = Trial { spec, drawn: self.options.into_keys().collect() };
+        let mut trial = GeneratedCase { spec, drawn: self.options.into_keys().collect() };
         trial.set_faults(&self.faults);
         Ok(trial)
     }
 }
 
-impl Serialize for Trial {
+impl Serialize for GeneratedCase {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let stored = StoredTrial {
+        let stored = StoredCase {
             workload: self.spec.workload.clone(),
             faults: self.faults().into_iter().map(str::to_owned).collect(),
             options: self.chosen_options().map(|(name, value)| (name.to_owned(), value)).collect(),
@@ -96,9 +96,9 @@ impl Serialize for Trial {
     }
 }
 
-impl<'de> Deserialize<'de> for Trial {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Trial, D::Error> {
-        StoredTrial::deserialize(deserializer)?.into_trial().map_err(de::Error::custom)
+impl<'de> Deserialize<'de> for GeneratedCase {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<GeneratedCase, D::Error> {
+        StoredCase::deserialize(deserializer)?.into_trial().map_err(de::Error::custom)
     }
 }
 
@@ -120,7 +120,7 @@ mod tests {
             },
             "steps": ["3s 5ms for 100ms: kill one, after sync"],
         });
-        let trial = Trial::deserialize(&stored).unwrap();
+        let trial = GeneratedCase::deserialize(&stored).unwrap();
         assert!(trial.spec.is_sealed() && trial.spec.rate == 20.0 && trial.spec.steps.len() == 1);
         assert!(
             ["keys", "settings"]

@@ -7,10 +7,10 @@ use platform::output;
 use report::words;
 use serde::{Deserialize, Serialize};
 
-use crate::campaign::maps::join_maps;
-use crate::campaign::run_record::RunRecord;
+use crate::executor::maps::join_maps;
+use crate::executor::run_record::RunRecord;
 use crate::failure::Evidence;
-use crate::findings::green::Standing;
+use crate::night::green::Standing;
 
 /// Most characters of an example.
 const EXAMPLE_MAX: usize = 300;
@@ -30,7 +30,7 @@ struct Runs {
 impl Unjudged {
     /// Counts a run, if it has missed or is undecided.
     pub(crate) fn add(&mut self, standing: &Standing, evidence: &Evidence, run: &RunRecord) {
-        let check = evidence.gaps.first().map_or("", |gap| &gap.check);
+        let check = evidence.inconclusive.first().map_or("", |gap| &gap.check);
         let (kind, example) = match standing {
             Standing::NotMade(_) | Standing::Refused(_) => {
                 ("could not be made".to_owned(), run.summary.clone())

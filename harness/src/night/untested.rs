@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use systems::Adapter;
 
 use super::item::Item;
-use crate::campaign::machine::{Lack, Machine};
+use crate::executor::machine::{Machine, MissingCapability};
 use crate::run::RunSpec;
 use crate::run::process::command_line::quoted;
 use crate::usage::BadUsage;
@@ -37,7 +37,7 @@ fn waiver(name: &str) -> Result<String, &'static str> {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Untested {
     /// By the names of their waivers.
-    pub(crate) lacks: BTreeMap<String, Lack>,
+    pub(crate) lacks: BTreeMap<String, MissingCapability>,
     pub(crate) waived: BTreeSet<String>,
 }
 
@@ -78,8 +78,11 @@ impl Untested {
         Ok(())
     }
 
-    pub(crate) fn by_lack(&self, is_wanted: impl Fn(&str) -> bool) -> BTreeMap<&Lack, Vec<&str>> {
-        let mut names: BTreeMap<&Lack, Vec<&str>> = BTreeMap::new();
+    pub(crate) fn by_lack(
+        &self,
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> BTreeMap<&MissingCapability, Vec<&str>> {
+        let mut names: BTreeMap<&MissingCapability, Vec<&str>> = BTreeMap::new();
         for (name, lack) in self.lacks.iter().filter(|(name, _)| is_wanted(name)) {
             names.entry(lack).or_default().push(name);
         }

@@ -13,8 +13,8 @@ use report::words;
 use super::bug_report;
 use super::item::{Age, Conclusion, Item, Kind, Note, Status};
 use super::judge::Judge;
-use crate::campaign::job_summary::{JobSummary, escaped};
-use crate::campaign::page::{encode_path, sign};
+use crate::render::markdown::{JobSummary, escaped};
+use crate::render::page::{encode_path, sign};
 use crate::run::process::command_line;
 
 /// The address at which the output of `site` is published. Links in `summary.md` then begin with it.

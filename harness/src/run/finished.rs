@@ -38,7 +38,7 @@ impl Finished {
 
     /// One check for each entry of `failures.json`, with a sentence and an example of that failure alone.
     pub fn failures(&self) -> Vec<Check> {
-        super::failures::read(&self.folder).into_iter().map(|failure| failure.check).collect()
+        super::detection::read(&self.folder).into_iter().map(|failure| failure.check).collect()
     }
 
     /// The summary that the command line prints.

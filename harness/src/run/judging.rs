@@ -14,7 +14,7 @@ use report::results::RunFacts;
 use workloads::checker::{Budget, Check};
 use workloads::history::Event;
 
-use super::failures;
+use super::detection;
 use super::phases::exercised;
 
 /// The checks of each workload, on its own operations.
@@ -101,6 +101,6 @@ pub(crate) fn judge_recorded<'a>(
     let recording = Recording::new(&run.info, &run.facts, &run.events, &run.faults);
     let judged = analysis::judge(Some(folder), recording, checks);
     files::write_judged(folder, &judged)?;
-    failures::write(folder, &judged.results)?;
+    detection::write(folder, &judged.results)?;
     Ok(judged)
 }

@@ -16,8 +16,8 @@
 //! `records` has the folders of runs. Nothing here knows of several runs: that is `campaign`.
 
 pub(crate) mod combined;
+pub(crate) mod detection;
 mod fail_fast;
-pub(crate) mod failures;
 mod finished;
 pub(crate) mod judging;
 pub(crate) mod load;
@@ -245,7 +245,7 @@ pub(crate) async fn operate(
         release(options, &system, &cluster).await;
         cluster.stop();
         limits.map_err(|limit| std::io::Error::other(format!("{limit}\n{error}")))?;
-        failures::write_of_nodes(&run_folder.path(), cluster.start_failure(&error).as_slice())?;
+        detection::write_of_nodes(&run_folder.path(), cluster.start_failure(&error).as_slice())?;
         return Err(error.into());
     }
     let live_run = announce(chosen, run_folder, &cluster)?;
@@ -287,7 +287,7 @@ pub(crate) async fn operate(
         recorded.facts.node_findings.clear();
         recorded.facts.harness_failures.insert(0, error.to_string());
     }
-    failures::write_of_nodes(&run_folder.path(), &recorded.node_failures)?;
+    detection::write_of_nodes(&run_folder.path(), &recorded.node_failures)?;
     files::write_json(&run_folder.file("facts.json"), &recorded.facts)?;
     if !recorded.node_checks.is_empty() {
         files::write_json(&run_folder.file(recorded_run::NODE_CHECKS), &recorded.node_checks)?;
@@ -310,7 +310,7 @@ async fn conclude(
 fn publish(options: &ResolvedRun, mut judged: Judged<'_>, run_folder: &RunFolder) -> Finished {
     let folder = run_folder.path();
     if let Err(error) = files::write_judged(&folder, &judged)
-        .and_then(|_| failures::write(&folder, &judged.results))
+        .and_then(|_| detection::write(&folder, &judged.results))
     {
         let reason = output::chain(&error);
         output::note(&format!("error: {reason}"));

@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::failure::{Needs, Signature};
+use crate::failure::{FaultsAndSettings, Signature};
 
 /// A defect, by its failures and its trigger.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -21,9 +21,9 @@ pub(crate) struct Identity {
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) idle_steps: BTreeSet<usize>,
     /// None unless experiments have isolated them.
-    pub(crate) needs: Option<Needs>,
+    pub(crate) needs: Option<FaultsAndSettings>,
     /// The faults and settings of the failed run.
-    pub(crate) had: Option<Needs>,
+    pub(crate) had: Option<FaultsAndSettings>,
     /// The result of the scenario with other seeds, on the programs that had the defect.
     pub(crate) rate: Option<Rate>,
     /// The most telling failure comes first.

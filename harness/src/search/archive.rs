@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use super::GROUP;
 use super::page::FUNCTIONS;
 use super::state::{self, FINDINGS, SKIPPED, State};
-use crate::campaign::archive::{ExportedNight, Pruned, Retention};
-use crate::campaign::file_tree::{copy_file, entries};
-use crate::campaign::folder::{INDEX, Night, Nights};
+use crate::executor::archive::{ExportedNight, Pruned, Retention};
+use crate::executor::file_tree::{copy_file, entries};
+use crate::executor::folder::{CampaignFolder, CampaignFolders, INDEX};
 use crate::night::bug_report;
 use crate::night::history::NIGHTS_MAX;
 use crate::run::records::find_runs::find_runs;
@@ -16,13 +16,13 @@ use crate::scenario::Scenario;
 
 /// A search in its folder.
 pub(super) struct StoredSearch {
-    pub(super) night: Night,
+    pub(super) night: CampaignFolder,
     pub(super) state: State,
 }
 
 /// The searches among these nights. A state that cannot be read gives a warning.
 pub(super) fn searches(
-    nights: impl IntoIterator<Item = Night>,
+    nights: impl IntoIterator<Item = CampaignFolder>,
 ) -> impl Iterator<Item = StoredSearch> {
     nights.into_iter().filter_map(|night| {
         Some(StoredSearch { state: State::read_if_present(&night.path)?, night })
@@ -30,11 +30,11 @@ pub(super) fn searches(
 }
 
 /// Compares the search in this folder with the earlier searches of its system.
-pub(super) fn compare(state: &mut State, folder: &Path, nights: &Nights) {
-    let own = Night { path: folder.to_owned() };
+pub(super) fn compare(state: &mut State, folder: &Path, nights: &CampaignFolders) {
+    let own = CampaignFolder { path: folder.to_owned() };
     // The number of a shard's folder says nothing about the merged nights.
     let is_earlier =
-        |night: &Night| folder.parent() != Some(nights.path()) || night.age() < own.age();
+        |night: &CampaignFolder| folder.parent() != Some(nights.path()) || night.age() < own.age();
     let earlier =
         searches(nights.dated().filter(is_earlier)).filter(|it| it.state.has_system_of(state));
     let earlier = Vec::from_iter(earlier.take(NIGHTS_MAX));
@@ -42,7 +42,7 @@ pub(super) fn compare(state: &mut State, folder: &Path, nights: &Nights) {
 }
 
 /// Whether a search writes the file that has this path below its folder.
-pub(crate) fn is_own(night: &Night, file: &Path) -> bool {
+pub(crate) fn is_own(night: &CampaignFolder, file: &Path) -> bool {
     let stem = file.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
     // The plan of a simulated finding is named after its check and its seed.
     let is_plan = || {
@@ -65,7 +65,7 @@ pub(super) fn plans(search: &Path) -> anyhow::Result<Vec<PathBuf>> {
 
 /// Removes the oldest searches of each system with its settings. A search keeps no valid runs, and
 /// folders that the user has named stay as they are.
-pub(crate) fn prune(nights: &Nights, retention: &Retention) -> anyhow::Result<Pruned> {
+pub(crate) fn prune(nights: &CampaignFolders, retention: &Retention) -> anyhow::Result<Pruned> {
     let mut pruned = Pruned::default();
     let mut counts = BTreeMap::new();
     for StoredSearch { night, state } in
@@ -83,7 +83,10 @@ pub(crate) fn prune(nights: &Nights, retention: &Retention) -> anyhow::Result<Pr
 
 /// Copies the pages, findings and plans of all searches to `site`. Returns the searches, newest
 /// first.
-pub(crate) fn export(folder: &Nights, site: &Nights) -> anyhow::Result<Vec<ExportedNight>> {
+pub(crate) fn export(
+    folder: &CampaignFolders,
+    site: &CampaignFolders,
+) -> anyhow::Result<Vec<ExportedNight>> {
     let mut nights = Vec::new();
     for StoredSearch { night, state } in searches(folder.all()) {
         let search = night.path.clone();

@@ -13,13 +13,13 @@ use super::places::Places;
 use super::plan::{Common, Plan};
 use super::space::Space;
 use super::strategy::Search;
-use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::folder::RUNS;
-use crate::campaign::jobs::{EndedJob, Job, Limits, execute};
-use crate::campaign::pool::through_scenario;
-use crate::findings::confirmation::{Confirmation, Source};
-use crate::findings::oracle::{Answer, Oracle};
-use crate::findings::seeds::ask_about_steps;
+use crate::executor::child_runs::ChildRuns;
+use crate::executor::folder::RUNS;
+use crate::executor::jobs::{EndedJob, Job, JobLimits, execute};
+use crate::executor::pool::through_scenario;
+use crate::explain::confirmation::{Confirmation, Source};
+use crate::explain::oracle::{Oracle, OracleAnswer};
+use crate::explain::seeds::ask_about_steps;
 use crate::run::prepare::subject::Subject;
 use crate::run::{RunSpec, sealed_world};
 use crate::scenario::{Identity, Step};
@@ -48,7 +48,7 @@ pub(crate) struct Confirmed {
 }
 
 pub(crate) struct FailedRun {
-    pub(crate) answer: Answer,
+    pub(crate) answer: OracleAnswer,
     pub(crate) folder: PathBuf,
 }
 
@@ -96,7 +96,7 @@ pub(crate) fn confirm(runs: &ChildRuns, question: &Question<'_>) -> anyhow::Resu
         result: Confirmed { account, failed_runs: Vec::new() },
     });
     let limits =
-        Limits { jobs: *jobs, deadline: Some(question.deadline), grace: Some(GRACE), reruns: 0 };
+        JobLimits { jobs: *jobs, deadline: Some(question.deadline), grace: Some(GRACE), reruns: 0 };
     let next = || Vec::from_iter(confirmer.borrow_mut().next());
     let done = |ended: EndedJob| {
         confirmer.borrow_mut().add(&ended);
@@ -147,8 +147,8 @@ impl Confirmer<'_> {
         let needed = known.unwrap_or_else(|| spec.steps.iter().filter_map(Step::class).collect());
         let answer = match oracle.ask(evidence) {
             _ if source == Source::Scenario => ask_about_steps(oracle, run, &finding.idle_steps),
-            Answer::Passed if !evidence.conditions.had.meet_faults(&needed) => {
-                Answer::NotReached("it lacked a fault that the finding had".to_owned())
+            OracleAnswer::Passed if !evidence.conditions.had.meet_faults(&needed) => {
+                OracleAnswer::NotReached("it lacked a fault that the finding had".to_owned())
             }
             answer => answer,
         };
@@ -178,8 +178,8 @@ impl Confirmer<'_> {
         let kind = if source == Source::Search { "search" } else { "scenario" };
         output::note(&format!("{kind}, seed {}: {answer}", record.seed));
         let account = &mut self.result.account;
-        let is_first = answer == Answer::Same && !account.is_seen
-            || matches!(answer, Answer::Other(_)) && !account.has_other_failure;
+        let is_first = answer == OracleAnswer::Same && !account.is_seen
+            || matches!(answer, OracleAnswer::Other(_)) && !account.has_other_failure;
         account.add(source, &answer);
         match run.folder.clone().filter(|_| is_first) {
             Some(folder) => self.result.failed_runs.push(FailedRun { answer, folder }),

@@ -26,7 +26,7 @@ use super::storms::Storms;
 use super::strategy::Started;
 use super::switches::{Kind, Pairs, Switch};
 use crate::failure::Failure;
-use crate::night::trial::Trial;
+use crate::night::trial::GeneratedCase;
 use crate::scenario::BegunStep;
 
 /// The beginning of the behaviours that are assertions.
@@ -41,7 +41,7 @@ const FUNCTIONS_IN_BEHAVIOUR: usize = 10;
 /// A run that has reached an assertion first.
 #[derive(Debug, Serialize, Deserialize)]
 struct Parent {
-    trial: Trial,
+    trial: GeneratedCase,
     /// Its share of the variations. It shrinks with each.
     weight: f64,
 }
@@ -216,7 +216,11 @@ impl Corpus {
     }
 
     /// Adds the behaviours of a run of this trial. Returns the number of new ones.
-    pub(super) fn learn_behaviour(&mut self, trial: Trial, behaviour: BTreeSet<String>) -> usize {
+    pub(super) fn learn_behaviour(
+        &mut self,
+        trial: GeneratedCase,
+        behaviour: BTreeSet<String>,
+    ) -> usize {
         let new: Vec<String> = behaviour.difference(&self.behaviours).cloned().collect();
         if new.iter().any(|text| text.starts_with(REACHED)) {
             self.parents.push(Parent { trial, weight: 1.0 });
@@ -229,9 +233,9 @@ impl Corpus {
     /// Now and then, one of the runs with an assertion that fit.
     pub(super) fn parent(
         &mut self,
-        fits: impl Fn(&Trial) -> bool,
+        fits: impl Fn(&GeneratedCase) -> bool,
         rng: &mut ChaCha8Rng,
-    ) -> Option<Trial> {
+    ) -> Option<GeneratedCase> {
         let mut fitting: Vec<_> =
             self.parents.iter_mut().filter(|parent| fits(&parent.trial)).collect();
         let all: f64 = fitting.iter().map(|parent| parent.weight).sum();
@@ -256,7 +260,7 @@ fn likely_trigger(failure: &Failure, begun: &[BegunStep], shape: ClusterShape) -
 }
 
 /// The trial with the setup that its run drew, which another seed would not draw.
-pub(super) fn with_setup_of(trial: &Trial, run: &RecordedRun) -> Trial {
+pub(super) fn with_setup_of(trial: &GeneratedCase, run: &RecordedRun) -> GeneratedCase {
     let mut trial = trial.clone();
     if let Some(setup) = run.info.setup.as_ref().and_then(|setup| setup.parse().ok()) {
         trial.spec.setup = setup;

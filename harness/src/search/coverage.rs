@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::chain::faults::OUTAGES;
 use super::sites::Window;
-use crate::campaign::maps::join_maps;
+use crate::executor::maps::join_maps;
 use crate::run::combined;
 
 /// Number of runs after which a fault whose effect was never confirmed is not tried again.

@@ -20,7 +20,7 @@ use super::sites::{Sites, Window};
 use super::storms;
 use super::strategy::Started;
 use super::switches::{Chooser, Kind, Offer, Switch, Switches};
-use crate::night::trial::Trial;
+use crate::night::trial::GeneratedCase;
 use crate::run::spec::{Ending, FinalReads, SpareClients};
 use crate::run::{RunSpec, World, combined};
 
@@ -84,7 +84,7 @@ pub(super) struct Draw<'a> {
     pub(super) corpus: &'a Corpus,
     pub(super) world: World,
     /// An earlier run whose options, workloads and kinds of fault it takes.
-    pub(super) parent: Option<&'a Trial>,
+    pub(super) parent: Option<&'a GeneratedCase>,
     /// A workload that still lacks a verdict. It gets a short run of its own.
     pub(super) unjudged: Option<&'a str>,
     /// The longest run that fits into the budget.
@@ -321,7 +321,7 @@ impl<'a> Draw<'a> {
         purpose: Purpose<'_>,
         chooser: &mut Chooser<'_>,
         rng: &mut ChaCha8Rng,
-    ) -> Trial {
+    ) -> GeneratedCase {
         let Draw { plan, corpus, world, .. } = *self;
         let space = &plan.space;
         let mut wanted = load::Wanted {
@@ -370,7 +370,7 @@ impl<'a> Draw<'a> {
             spec.disk_model = Some(DiskModel::Ext4);
         }
 
-        let trial = Trial::drawn(space.choose(&spec, chooser, rng), space);
+        let trial = GeneratedCase::drawn(space.choose(&spec, chooser, rng), space);
         let options = match purpose {
             Purpose::OneKind(_) | Purpose::Survey(_) | Purpose::CatchUp => space.first_options(),
             Purpose::Windows(first) => first.cause.options.clone(),

@@ -9,10 +9,10 @@ use report::exit_code::Exit;
 use super::hunted::Hunted;
 use super::source::Hunt;
 use super::{archive, preflight, status, summary};
-use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::folder::{INDEX, Nights};
-use crate::campaign::jobs::Limits;
-use crate::campaign::machine::Machine;
+use crate::executor::child_runs::ChildRuns;
+use crate::executor::folder::{CampaignFolders, INDEX};
+use crate::executor::jobs::JobLimits;
+use crate::executor::machine::Machine;
 use crate::night::driver::Driver;
 use crate::night::triage::Triage;
 use crate::run::World;
@@ -33,7 +33,7 @@ pub(super) struct Setting<'a> {
         expect(dead_code, reason = "it has plans of the simulation")
     )]
     pub(super) origin: Option<PathBuf>,
-    pub(super) earlier: &'a Nights,
+    pub(super) earlier: &'a CampaignFolders,
 }
 
 /// Searches until the budget is used up or there are enough findings, and explains those.
@@ -79,7 +79,7 @@ fn make_runs(hunt: &mut Hunt<'_>, setting: &Setting<'_>) -> anyhow::Result<()> {
     let triage = Triage::new(folder.to_owned(), [(subject.name(), baseline)].into(), status::print);
     let mut driver = Driver::new(runs, folder, accepted, triage, plan.places.busy());
     driver.finish_by = Some(budget.finish_by);
-    let limits = Limits {
+    let limits = JobLimits {
         jobs: plan.places.jobs_max(plan.world),
         deadline: Some(hunt.began + budget.search),
         grace: Some(budget.grace),

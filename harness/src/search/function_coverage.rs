@@ -7,7 +7,7 @@ use sealed::events::Observed;
 use sealed::functions;
 use serde::{Deserialize, Serialize};
 
-use crate::campaign::maps::join_maps;
+use crate::executor::maps::join_maps;
 
 /// A function that this share of so many runs has called is ordinary. Its breakpoint would cost time
 /// and tell nothing.

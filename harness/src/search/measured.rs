@@ -13,7 +13,7 @@ use report::words;
 use serde::{Deserialize, Serialize};
 use workloads::history::{Event, EventKind};
 
-use crate::campaign::pool::ChildRun;
+use crate::executor::pool::ChildRun;
 use crate::run::watchers::role_watch;
 use crate::run::{RunSpec, World};
 

@@ -8,18 +8,18 @@ use std::path::Path;
 use super::archive::{compare, plans};
 use super::state::State;
 use super::{page, summary};
-use crate::campaign::file_tree::copy_file;
-use crate::campaign::folder::Nights;
-use crate::campaign::shards::{Merged, MergedNight, Part};
-use crate::findings::accepted::Accepted;
-use crate::findings::expected::EntryReport;
+use crate::acceptance::Accepted;
+use crate::executor::file_tree::copy_file;
+use crate::executor::folder::CampaignFolders;
+use crate::executor::shards::{Merged, MergedNight, Part};
+use crate::night::expected::EntryReport;
 
 /// Writes the state and the pages of `night`, with the runs of its findings.
 pub(crate) fn merge(
     parts: &[Part],
     mut merged: Merged,
     accepted: &Accepted,
-    folder: &Nights,
+    folder: &CampaignFolders,
     night: &Path,
 ) -> anyhow::Result<MergedNight> {
     let mut whole: Option<State> = None;

@@ -8,7 +8,7 @@ use super::coverage::Gap;
 use super::function_coverage::FunctionCoverage;
 use super::state::State;
 use super::untried;
-use crate::campaign::page::page;
+use crate::render::page::page;
 
 /// The file with all functions.
 pub(super) const FUNCTIONS: &str = "functions.txt";

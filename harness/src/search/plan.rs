@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::places::Places;
 use super::space::Space;
 use super::trial::INTERVAL_MIN;
-use crate::night::trial::Trial;
+use crate::night::trial::GeneratedCase;
 use crate::run::prepare::subject::Subject;
 use crate::run::{RunSpec, World};
 
@@ -59,7 +59,7 @@ pub(super) struct Common {
 
 impl Common {
     /// The whole run of a trial, without its seed.
-    pub(super) fn run(&self, trial: &Trial) -> RunSpec {
+    pub(super) fn run(&self, trial: &GeneratedCase) -> RunSpec {
         let mut spec =
             self.subject.iter().fold(trial.spec.clone(), |spec, subject| subject.applied_to(spec));
         spec.bug.clone_from(&self.bug);

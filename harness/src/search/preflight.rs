@@ -16,15 +16,15 @@ use super::chain::RESTARTS;
 use super::measured::Measured;
 use super::plan::Plan;
 use super::trial::INTERVAL_MIN;
-use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::folder::RUNS;
-use crate::campaign::machine::Machine;
-use crate::campaign::pool::{ChildRun, Pool, Request};
-use crate::campaign::run_record::relative;
-use crate::failure::{CRASH, Evidence, Faults, RECOVERY, SPIN};
-use crate::findings::accepted::Accepted;
+use crate::acceptance::Accepted;
+use crate::executor::child_runs::ChildRuns;
+use crate::executor::folder::RUNS;
+use crate::executor::machine::Machine;
+use crate::executor::pool::{ChildRun, Pool, Request};
+use crate::executor::run_record::relative;
+use crate::failure::{CRASH, Evidence, FaultEffects, RECOVERY, SPIN};
 use crate::night::finding::{Finding, JudgedRun};
-use crate::night::trial::Trial;
+use crate::night::trial::GeneratedCase;
 use crate::night::untested::Untested;
 use crate::run::nodes::cluster::{REPORT_INTERVAL, WAITING};
 use crate::run::prepare::fit::refusal;
@@ -148,7 +148,7 @@ pub(super) fn run(
 }
 
 /// A run without faults, with options that the search may draw.
-pub(super) fn trial(plan: &Plan, workload: &str, world: World) -> Trial {
+pub(super) fn trial(plan: &Plan, workload: &str, world: World) -> GeneratedCase {
     let spec = RunSpec::default().workload(workload).faults("none").rate(RATE);
     // Each client may be a process.
     let spec = if plan.space.description.has_process_per_client() {
@@ -157,10 +157,10 @@ pub(super) fn trial(plan: &Plan, workload: &str, world: World) -> Trial {
         spec
     };
     let spec = plan.space.plain(spec);
-    plan.space.with_fewest_nodes(Trial::new(spec.duration(TIME_LIMIT).world(world)))
+    plan.space.with_fewest_nodes(GeneratedCase::new(spec.duration(TIME_LIMIT).world(world)))
 }
 
-pub(super) fn spec(plan: &Plan, trial: &Trial) -> RunSpec {
+pub(super) fn spec(plan: &Plan, trial: &GeneratedCase) -> RunSpec {
     plan.common.run(trial).duration(TIME_LIMIT)
 }
 
@@ -179,7 +179,7 @@ struct Attempt {
 
 impl Attempt {
     fn new(command: String, run: &ChildRun) -> Attempt {
-        let evidence = run.evidence_of_history(Faults::Optional);
+        let evidence = run.evidence_of_history(FaultEffects::Optional);
         let is_made = run.results.is_some() && run.exit != Exit::HarnessFailure;
         let results = run.results.as_ref();
         let mut operations = results.iter().flat_map(|results| &results.operations);

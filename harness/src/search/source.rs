@@ -20,18 +20,18 @@ use super::status::{self, Status};
 use super::steering::Seen;
 use super::strategy::{Search, Started};
 use super::summary;
-use crate::campaign::jobs::{EndedJob, Job, ends_by};
-use crate::campaign::shards::ShardRun;
-use crate::failure::{Evidence, Faults};
-use crate::findings::accepted::Accepted;
-use crate::findings::green::Standing;
-use crate::findings::groups::groups;
+use crate::acceptance::Accepted;
+use crate::executor::jobs::{EndedJob, Job, ends_by};
+use crate::executor::shards::ShardRun;
+use crate::failure::{Evidence, FaultEffects};
+use crate::grouping::group_failures;
 use crate::night::driver::Source;
 use crate::night::finding::Finding;
 use crate::night::findings::Findings;
+use crate::night::green::Standing;
 use crate::night::judge::{Judge, Purpose};
 use crate::night::triage::{Deadlines, Triage};
-use crate::run::{World, failures, sealed_world};
+use crate::run::{World, detection, sealed_world};
 
 /// The search ends after so many runs in a row that could not be made.
 const NOT_MADE_MAX: u32 = 8;
@@ -119,7 +119,7 @@ impl Source for Hunt<'_> {
         let has_added_nodes = self.search.plan.space.added_nodes == Some(job.spec.nodes);
         let is_too_large = has_added_nodes
             && !is_late
-            && run.folder.as_deref().is_none_or(failures::has_not_started);
+            && run.folder.as_deref().is_none_or(detection::has_not_started);
         if !is_too_large || self.search.started(&job.name).is_none_or(|it| !it.chain.is_storm) {
             return false;
         }
@@ -140,9 +140,9 @@ impl Source for Hunt<'_> {
         };
         // In the runs of earlier releases a fault at an event may prevent the other faults.
         let faults = if trial.spec.steps.is_empty() || trial.spec.episodes {
-            Faults::Required
+            FaultEffects::Required
         } else {
-            Faults::Optional
+            FaultEffects::Optional
         };
         Purpose::Drawn(Box::new(trial.clone()), faults)
     }
@@ -367,16 +367,16 @@ impl<'a> Hunt<'a> {
             &installed,
         );
         let mut avoided = self.accepted.remaining(evidence);
-        avoided.extend(evidence.spoilers().cloned());
-        let (recorded, accepted): (Vec<_>, Vec<_>) = failures::read(folder)
+        avoided.extend(evidence.masking_failures().cloned());
+        let (recorded, accepted): (Vec<_>, Vec<_>) = detection::read(folder)
             .into_iter()
             .partition(|failure| avoided.contains(&failure.signature));
-        let tolerated = groups(accepted).into_iter().filter_map(|group| {
+        let tolerated = group_failures(accepted).into_iter().filter_map(|group| {
             let entry = self.accepted.entry_for(&group.lead.signature, evidence)?;
             entry.is_documented.then(|| Seen::tolerated(group.lead.signature, &entry.faults))
         });
         // The other failures of a group are probably its consequences.
-        let leads = Vec::from_iter(groups(recorded).into_iter().map(|group| group.lead));
+        let leads = Vec::from_iter(group_failures(recorded).into_iter().map(|group| group.lead));
         state.corpus.learn_switches(
             started,
             &read,

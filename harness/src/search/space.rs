@@ -12,10 +12,10 @@ use systems::{Adapter, OwnFault, Settings};
 
 use super::scope::Scope;
 use super::trial::INTERVAL_MIN;
-use crate::failure::Needs;
-use crate::findings::accepted::LeftOut;
-use crate::findings::isolate::Baseline;
-use crate::night::trial::Trial;
+use crate::acceptance::LeftOut;
+use crate::explain::isolate::Baseline;
+use crate::failure::FaultsAndSettings;
+use crate::night::trial::GeneratedCase;
 use crate::run::prepare::fit::{missing_fault, without_operations};
 use crate::run::prepare::subject::Subject;
 use crate::run::{RunSpec, World, combined};
@@ -38,7 +38,7 @@ type Options = BTreeMap<String, String>;
 #[derive(Clone)]
 struct Exclusion {
     part: LeftOut,
-    settings: Needs,
+    settings: FaultsAndSettings,
     nodes_min: u16,
 }
 
@@ -227,7 +227,8 @@ impl Space {
 
     /// Keeps a fault out of the runs with these settings and so many nodes.
     pub(super) fn exclude(&mut self, part: &LeftOut, settings: &BTreeSet<String>, nodes_min: u16) {
-        let settings = Needs { settings: settings.clone(), ..Needs::default() };
+        let settings =
+            FaultsAndSettings { settings: settings.clone(), ..FaultsAndSettings::default() };
         self.exclusions.push(Exclusion { part: part.clone(), settings, nodes_min });
     }
 
@@ -239,9 +240,11 @@ impl Space {
             .settings_of(spec)
             .into_iter()
             .map(|(name, value)| format!("{name}={value}"));
-        let had = Needs {
-            settings: settings.chain(crate::campaign::evidence::unusual_options(spec)).collect(),
-            ..Needs::default()
+        let had = FaultsAndSettings {
+            settings: settings
+                .chain(crate::run::detection::evidence::unusual_options(spec))
+                .collect(),
+            ..FaultsAndSettings::default()
         };
         for Exclusion { part, .. } in self.exclusions.iter().filter(|exclusion| {
             had.meet(&exclusion.settings) && self.nodes(spec) >= exclusion.nodes_min
@@ -325,7 +328,7 @@ impl Space {
     }
 
     /// Whether a trial has a time limit that a new one could have.
-    pub(super) fn allows_time_limit(&self, trial: &Trial) -> bool {
+    pub(super) fn allows_time_limit(&self, trial: &GeneratedCase) -> bool {
         !self.names(TIME_LIMIT) || self.time_limits().any(|limit| limit == trial.spec.time_limit)
     }
 
@@ -350,7 +353,7 @@ impl Space {
     }
 
     /// Whether an earlier trial is still possible. The description may have changed since.
-    pub(super) fn allows(&self, trial: &Trial) -> bool {
+    pub(super) fn allows(&self, trial: &GeneratedCase) -> bool {
         let parts: Vec<&str> = combined::parts(&trial.spec.workload).collect();
         parts.iter().all(|part| self.workloads.contains(part))
             && (parts.len() == 1 || combined::can_combine(&self.description, &parts))

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::plan::Technique;
 use super::scope::Scope;
-use crate::campaign::shards::ShardArgs;
-use crate::findings::accepted::AcceptedFile;
+use crate::acceptance::AcceptedFile;
+use crate::executor::shards::ShardArgs;
 use crate::night::untested::Waivers;
 use crate::run::World;
 use crate::run::prepare::subject::DEFAULT_SYSTEM;

@@ -16,15 +16,15 @@ use super::source::{Budget, Hunt};
 use super::space::Space;
 use super::state::State;
 use super::{GROUP, HuntSpec, Hunted, load, preflight, status};
-use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::folder::{FolderLock, Nights};
-use crate::campaign::machine::Machine;
-use crate::campaign::pool::cores;
-use crate::campaign::shards::{ShardRecord, ShardRun};
-use crate::findings::accepted::{Accepted, LeftOut};
-use crate::findings::expected::EntryReport;
+use crate::acceptance::{Accepted, LeftOut};
+use crate::executor::child_runs::ChildRuns;
+use crate::executor::folder::{CampaignFolders, FolderLock};
+use crate::executor::machine::Machine;
+use crate::executor::pool::cores;
+use crate::executor::shards::{ShardRecord, ShardRun};
 use crate::night::controls::Controlled;
 use crate::night::driver::{DECIDING_MIN, EXPLAINING_MIN, GRACE};
+use crate::night::expected::EntryReport;
 use crate::night::history::current_commit;
 use crate::night::untested::Untested;
 use crate::run::prepare::subject::Subject;
@@ -42,7 +42,7 @@ struct Open {
 /// Looks for violations until the time is up. Must be called while the process has one thread.
 pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
     let command_began = Instant::now();
-    let earlier = Nights::new(spec.shard.earlier(&spec.out), GROUP)?;
+    let earlier = CampaignFolders::new(spec.shard.earlier(&spec.out), GROUP)?;
     // Before its state is read. Without a folder, the error of that is the better one.
     let mut lock = spec
         .continued
@@ -219,7 +219,7 @@ fn leave_out_triggers(
             let mut settings = entry.settings.clone();
             settings.retain(|setting| {
                 entry.is_documented
-                    && !constant.contains_key(crate::failure::Needs::name_of(setting))
+                    && !constant.contains_key(crate::failure::FaultsAndSettings::name_of(setting))
             });
             let is_conditional =
                 entry.leaves_out_only_faults() && (nodes_min > 1 || !settings.is_empty());
@@ -277,7 +277,7 @@ fn continuation(spec: &HuntSpec, folder: &Path) -> String {
 }
 
 /// The search of this shard that an earlier command has left unfinished.
-fn unfinished_shard(shard: &ShardRecord, home: &Nights) -> Result<Option<Open>, BadUsage> {
+fn unfinished_shard(shard: &ShardRecord, home: &CampaignFolders) -> Result<Option<Open>, BadUsage> {
     let Some(night) = shard.unfinished(home) else { return Ok(None) };
     let lock = FolderLock::take(&night.path)?;
     output::note(&format!("continuing {}", night.path.display()));
@@ -285,7 +285,7 @@ fn unfinished_shard(shard: &ShardRecord, home: &Nights) -> Result<Option<Open>, 
 }
 
 /// The system and the state of a new search.
-fn begin(spec: &HuntSpec, results: &Nights) -> Result<(Subject, State), BadUsage> {
+fn begin(spec: &HuntSpec, results: &CampaignFolders) -> Result<(Subject, State), BadUsage> {
     spec.scope.programs.iter().for_each(|folder| systems::use_programs(folder));
     let subject = Subject::resolve(&spec.system, spec.adapter.as_deref(), &spec.out)?;
     let seed = spec.seed.unwrap_or_else(random_seed);

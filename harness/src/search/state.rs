@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::corpus::Corpus;
 use super::coverage::Gap;
 use super::scope::Scope;
-use crate::campaign::shards::Merged;
+use crate::executor::shards::Merged;
 use crate::night::finding::Finding;
 use crate::night::item::Conclusion;
 use crate::night::judge::Judge;

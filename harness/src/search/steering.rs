@@ -17,7 +17,7 @@ use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
 use super::switches::{Kind, Switch, Switches};
-use crate::campaign::maps::join_maps;
+use crate::executor::maps::join_maps;
 use crate::failure::{RECOVERY, Signature};
 
 /// Most failures that are remembered. A system may crash with other words each time.

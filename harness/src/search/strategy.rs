@@ -15,11 +15,11 @@ use super::draw::Draw;
 use super::places::{Occupancy, Usage};
 use super::plan::Plan;
 use super::switches::{Kind, Switches};
-use crate::campaign::jobs::{Job, OVERHEAD};
-use crate::campaign::seeds::SEEDS;
+use crate::executor::jobs::{Job, OVERHEAD};
+use crate::executor::seeds::SEEDS;
 use crate::night::finding::Finding;
 use crate::night::findings::{Findings, Repetition};
-use crate::night::trial::Trial;
+use crate::night::trial::GeneratedCase;
 use crate::run::World;
 use crate::run::sealed_world::Observation;
 
@@ -37,7 +37,7 @@ const SEALED_FAILURES_MAX: u32 = 3;
 /// A run that was started.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Started {
-    pub(super) trial: Trial,
+    pub(super) trial: GeneratedCase,
     pub(super) chain: Chain,
     pub(super) switches: Switches,
     /// Whether its purpose has dictated its settings, load and faults.
@@ -133,7 +133,7 @@ impl Search {
 
     /// The run of a finding of an earlier search, unless it was simulated or is not possible now.
     pub(super) fn retry(&mut self, corpus: &mut Corpus, finding: &Finding) -> Option<Job> {
-        let fits = |trial: &&Trial| self.plan.world.is_none_or(|world| trial.is_in(world));
+        let fits = |trial: &&GeneratedCase| self.plan.world.is_none_or(|world| trial.is_in(world));
         let trial = finding.trial().filter(fits).filter(|trial| {
             let space = &self.plan.space;
             space.allows(trial) && (trial.spec.steps.is_empty() || space.allows_time_limit(trial))
@@ -169,7 +169,7 @@ impl Search {
         let rng = &mut self.next_stream(corpus);
         let seed = rng.random_range(0..SEEDS);
         let space = &self.plan.space;
-        let fits = |trial: &Trial| {
+        let fits = |trial: &GeneratedCase| {
             trial.is_in(world) && space.allows(trial) && space.allows_time_limit(trial)
         };
         let parent = corpus.parent(fits, rng);
@@ -221,7 +221,7 @@ impl Search {
         job
     }
 
-    fn job(&self, corpus: &Corpus, trial: &Trial, seed: u64, suffix: &str) -> Job {
+    fn job(&self, corpus: &Corpus, trial: &GeneratedCase, seed: u64, suffix: &str) -> Job {
         let slot = format!("{:04}-{}-{seed}{suffix}", corpus.trials, trial.spec.workload);
         // Its name is its slot, because a repetition has the seed of an earlier run.
         let job = Job::new(&slot, self.plan.common.run(trial), seed, slot.clone());
@@ -229,7 +229,11 @@ impl Search {
     }
 
     /// Counts a sealed run. Returns whether its failure ends the use of that world.
-    pub(super) fn gives_up_sealed_world(&mut self, trial: &Trial, has_failed: bool) -> bool {
+    pub(super) fn gives_up_sealed_world(
+        &mut self,
+        trial: &GeneratedCase,
+        has_failed: bool,
+    ) -> bool {
         if !trial.is_in(World::Sealed) || self.plan.world.is_some() {
             return false;
         }

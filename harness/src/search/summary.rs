@@ -8,7 +8,7 @@ use report::{files, words};
 
 use super::state::State;
 use super::{page, untried};
-use crate::campaign::folder::{INDEX, JUNIT};
+use crate::executor::folder::{INDEX, JUNIT};
 use crate::night::bug_report;
 use crate::night::item::Note;
 

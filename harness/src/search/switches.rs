@@ -11,7 +11,7 @@ use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
-use crate::campaign::maps::join_maps;
+use crate::executor::maps::join_maps;
 
 /// A switch that was in so many runs and never acted is probably not supported by the system.
 const IDLE_RUNS_MAX: u32 = 3;

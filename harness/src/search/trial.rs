@@ -6,7 +6,7 @@ use std::time::Duration;
 use nemesis::fault::fault_kind;
 
 use super::space::Space;
-use crate::night::trial::Trial;
+use crate::night::trial::GeneratedCase;
 use crate::run::prepare::resolved::ending;
 use crate::run::spec::FinalReads;
 use crate::run::{RunSpec, combined, read_only};
@@ -19,10 +19,10 @@ const OF_INTERVALS: [&str; 3] = ["fault-order", "faults-at-once", "interval"];
 /// The shortest interval between faults.
 pub(super) const INTERVAL_MIN: Duration = Duration::from_secs(2);
 
-impl Trial {
+impl GeneratedCase {
     /// A trial with options that were drawn from this space.
-    pub(super) fn drawn(spec: RunSpec, space: &Space) -> Trial {
-        Trial {
+    pub(super) fn drawn(spec: RunSpec, space: &Space) -> GeneratedCase {
+        GeneratedCase {
             spec,
             drawn: ALWAYS_DRAWN
                 .into_iter()

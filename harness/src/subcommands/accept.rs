@@ -8,19 +8,19 @@ use clap::Args;
 use platform::output;
 use report::exit_code::Tally;
 
-use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::evidence;
-use crate::campaign::file_tree::remove_folder;
-use crate::campaign::jobs::ends_by;
-use crate::campaign::pool::{Pool, Request};
+use crate::acceptance::{Accepted, AcceptedFile, Entry, LeftOut};
+use crate::executor::child_runs::ChildRuns;
+use crate::executor::file_tree::remove_folder;
+use crate::executor::jobs::ends_by;
+use crate::executor::pool::{Pool, Request};
+use crate::explain::isolate::{Baseline, Isolation};
+use crate::explain::kept_test::{self, KeptTest};
+use crate::explain::oracle::Oracle;
 use crate::explain::rerun;
-use crate::failure::{Conditions, Evidence, Faults, Signature};
-use crate::findings::accepted::{Accepted, AcceptedFile, Entry, LeftOut};
-use crate::findings::groups::{self, Group};
-use crate::findings::isolate::{Baseline, Specimen};
-use crate::findings::kept_test::{self, KeptTest};
-use crate::findings::oracle::Oracle;
-use crate::findings::seeds::{Seeds, is_measured};
+use crate::explain::seeds::{Seeds, is_measured};
+use crate::failure::{Evidence, FaultEffects, RunConditions, Signature};
+use crate::grouping::{self, FailureGroup};
+use crate::run::detection::evidence;
 use crate::run::prepare::subject::Subject;
 use crate::usage::{BadUsage, duration};
 
@@ -127,10 +127,10 @@ pub(crate) fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
 fn covering<'a>(given: &KeptTest, accepted: &'a Accepted) -> Option<&'a Entry> {
     let finding = &given.finding;
     let run = evidence::of_run(&given.origin).ok().or_else(|| {
-        let conditions = Conditions {
+        let conditions = RunConditions {
             system: finding.system.clone(),
             had: finding.had.clone()?,
-            ..Conditions::default()
+            ..RunConditions::default()
         };
         Some(Evidence {
             conditions,
@@ -161,7 +161,7 @@ impl Lab<'_> {
     /// The finding with its needs, if experiments can isolate them. None if too little is known of it.
     fn examine(&self, given: KeptTest, accepted: &Accepted) -> anyhow::Result<Option<KeptTest>> {
         if given.origin.is_dir() {
-            let group = groups::first_in(&given.origin, accepted)?;
+            let group = grouping::first_group(&given.origin, accepted)?;
             return group.map(|group| self.isolate(&given.origin, &group, accepted)).transpose();
         }
         // Only the files of this release have `had`, and exact failures.
@@ -173,7 +173,7 @@ impl Lab<'_> {
             return Ok(Some(given));
         }
         output::note("running the scenario until it fails");
-        let oracle = Oracle::new(given.finding.failures.clone(), Faults::Required);
+        let oracle = Oracle::new(given.finding.failures.clone(), FaultEffects::Required);
         let seeds = Seeds {
             spec: given.spec(None)?,
             oracle: &oracle,
@@ -187,13 +187,13 @@ impl Lab<'_> {
             return Ok(is_exact.then_some(given));
         };
         // Failures that the finding does not name belong to other defects.
-        let mut failures = crate::run::failures::read(&run);
+        let mut failures = crate::run::detection::read(&run);
         let named = Oracle::new(
             [&given.finding.failures[..], &given.finding.consequences].concat(),
-            Faults::Required,
+            FaultEffects::Required,
         );
         failures.retain(|failure| named.is_same(&failure.signature));
-        let group = groups::groups(failures)
+        let group = grouping::group_failures(failures)
             .into_iter()
             .find(|group| group.signatures().iter().any(|seen| oracle.is_same(seen)));
         let Some(mut tested) =
@@ -209,7 +209,12 @@ impl Lab<'_> {
     }
 
     /// Makes the experiments on a failed run, and returns the smallest run that has failed.
-    fn isolate(&self, run: &Path, group: &Group, accepted: &Accepted) -> anyhow::Result<KeptTest> {
+    fn isolate(
+        &self,
+        run: &Path,
+        group: &FailureGroup,
+        accepted: &Accepted,
+    ) -> anyhow::Result<KeptTest> {
         let evidence = evidence::of_run(run)?;
         let is_new = accepted.entry_for(&group.lead.signature, &evidence).is_none();
         let others = if is_new { accepted } else { &Accepted::default() };
@@ -219,7 +224,7 @@ impl Lab<'_> {
         }
         let spec = rerun::unchanged(run)?;
         let subject = Subject::resolve(&spec.system, spec.adapter.as_deref(), run)?;
-        let mut specimen = Specimen::new(run, &group.lead, &Baseline::new(&subject.description))?;
+        let mut specimen = Isolation::new(run, &group.lead, &Baseline::new(&subject.description))?;
         output::note("repeating the run without each of its faults, and with other settings");
 
         for number in (1_u32..).take_while(|_| group.lead.signature.allows_experiments()) {

@@ -9,15 +9,15 @@ use platform::output;
 use report::exit_code::{Exit, Tally};
 use report::words;
 
-use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::file_tree::remove_folder;
+use crate::acceptance::AcceptedFile;
+use crate::executor::child_runs::ChildRuns;
+use crate::executor::file_tree::remove_folder;
+use crate::explain::confirmation::{ASSUMED_ONE_IN, Confirmation};
+use crate::explain::kept_test::{self, KeptTest};
+use crate::explain::oracle::{Oracle, OracleAnswer};
 use crate::explain::rerun::RerunOptions;
-use crate::failure::{ANY, Faults, Signature};
-use crate::findings::accepted::AcceptedFile;
-use crate::findings::confirmation::{ASSUMED_ONE_IN, Confirmation};
-use crate::findings::kept_test::{self, KeptTest};
-use crate::findings::oracle::{Answer, Oracle};
-use crate::findings::seeds::{Seeds, is_measured};
+use crate::explain::seeds::{Seeds, is_measured};
+use crate::failure::{ANY, FaultEffects, Signature};
 use crate::run::prepare::moved;
 use crate::run::prepare::subject::Subject;
 use crate::run::process::relative_paths;
@@ -87,7 +87,7 @@ pub(crate) fn run(args: &ConfirmArgs) -> anyhow::Result<Tally> {
     let oracle = Oracle {
         wanted,
         accepted: accepted.and_documented(&subject.description)?,
-        faults: Faults::Required,
+        faults: FaultEffects::Required,
     };
     let began = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ");
     let folder = &args.out.join("confirm").join(format!("{began}-{}", std::process::id()));
@@ -185,7 +185,7 @@ fn summary(title: &str, Confirmed { account, failed_runs }: &Confirmed) -> Strin
         );
     }
     for run in failed_runs {
-        if let Answer::Other(failure) = &run.answer {
+        if let OracleAnswer::Other(failure) = &run.answer {
             text += &line("other", failure);
         }
         text += &report_line(&run.folder);

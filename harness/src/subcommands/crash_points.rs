@@ -2,8 +2,8 @@
 
 use report::exit_code::Tally;
 
-use crate::campaign::child_runs::ChildRuns;
 use crate::crash_points::{CrashPointsSpec, crash_points};
+use crate::executor::child_runs::ChildRuns;
 use crate::run::process::relative_paths;
 
 /// Must be called while the process has one thread.

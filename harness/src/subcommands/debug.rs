@@ -16,10 +16,10 @@ use report::words;
 use sealed::FixedPlaces;
 use sealed::halt::{HALTED, Halt, Halted};
 
-use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::file_tree::empty_folder;
-use crate::campaign::folder::FolderLock;
-use crate::campaign::pool::{Pool, Request};
+use crate::executor::child_runs::ChildRuns;
+use crate::executor::file_tree::empty_folder;
+use crate::executor::folder::FolderLock;
+use crate::executor::pool::{Pool, Request};
 use crate::explain::rerun;
 use crate::run::sealed_world::kept_files;
 use crate::run::sealed_world::{self, repetition};

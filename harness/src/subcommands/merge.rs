@@ -9,11 +9,11 @@ use platform::output;
 use report::exit_code::{Exit, Tally};
 use report::files;
 
-use crate::campaign::file_tree::{entries, remove_folder};
-use crate::campaign::folder::{FolderLock, INDEX, Night, Nights};
-use crate::campaign::shards::round::{Round, rounds, without_earlier};
-use crate::campaign::shards::{MERGED, Merged, MergedNight, Part, SHARD, ShardRecord};
-use crate::findings::accepted::{Accepted, AcceptedFile};
+use crate::acceptance::{Accepted, AcceptedFile};
+use crate::executor::file_tree::{entries, remove_folder};
+use crate::executor::folder::{CampaignFolder, CampaignFolders, FolderLock, INDEX};
+use crate::executor::shards::round::{Round, rounds, without_earlier};
+use crate::executor::shards::{MERGED, Merged, MergedNight, Part, SHARD, ShardRecord};
 use crate::run::process::relative_paths;
 use crate::suites::regressions::RegressionArgs;
 use crate::usage::BadUsage;
@@ -95,7 +95,7 @@ pub(crate) fn run(args: &MergeArgs) -> anyhow::Result<Tally> {
     }
     let mut tally = Tally::default();
     for (group, parts) in groups {
-        let folder = Nights::new(&args.out, &group)?;
+        let folder = CampaignFolders::new(&args.out, &group)?;
         let current = without_earlier(parts, &merged_nights(&folder));
         for reason in &current.stale {
             output::result(&format!(
@@ -115,9 +115,10 @@ pub(crate) fn run(args: &MergeArgs) -> anyhow::Result<Tally> {
 }
 
 /// Newest first.
-fn merged_nights(folder: &Nights) -> Vec<Merged> {
-    let read =
-        |night: Night| serde_json::from_slice(&std::fs::read(night.path.join(MERGED)).ok()?).ok();
+fn merged_nights(folder: &CampaignFolders) -> Vec<Merged> {
+    let read = |night: CampaignFolder| {
+        serde_json::from_slice(&std::fs::read(night.path.join(MERGED)).ok()?).ok()
+    };
     folder.all().into_iter().filter_map(read).collect()
 }
 
@@ -126,7 +127,7 @@ fn merge_round(
     Round { parts, problems }: Round,
     accepted: &Accepted,
     regressions: RegressionArgs,
-    folder: &Nights,
+    folder: &CampaignFolders,
 ) -> anyhow::Result<Exit> {
     let night = folder.create()?;
     let _lock = FolderLock::take(&night.path)?;

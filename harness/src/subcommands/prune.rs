@@ -7,9 +7,9 @@ use platform::output;
 use report::exit_code::Tally;
 use report::words;
 
-use crate::campaign::archive::{Pruned, Retention};
-use crate::campaign::file_tree::{groups, no_results};
-use crate::campaign::folder::Nights;
+use crate::executor::archive::{Pruned, Retention};
+use crate::executor::file_tree::{groups, no_results};
+use crate::executor::folder::CampaignFolders;
 use crate::{search, suites};
 
 /// Options of `prune`.
@@ -26,7 +26,7 @@ pub(crate) struct PruneArgs {
 pub(crate) fn run(args: &PruneArgs) -> anyhow::Result<Tally> {
     let mut has_results = false;
     for group in groups(&args.results)? {
-        let folder = Nights::new(&args.results, &group)?;
+        let folder = CampaignFolders::new(&args.results, &group)?;
         for prune in [suites::archive::prune, search::archive::prune] {
             let Pruned { kept, nights, runs } = prune(&folder, &args.retention)?;
             if kept > 0 {

@@ -3,7 +3,7 @@
 use platform::output;
 use report::exit_code::Tally;
 
-use crate::campaign::child_runs::ChildRuns;
+use crate::executor::child_runs::ChildRuns;
 use crate::explain::replay::{ReplaySpec, replay};
 
 /// Must be called while the process has one thread.

@@ -3,7 +3,7 @@
 use platform::output;
 use report::exit_code::Tally;
 
-use crate::campaign::{rate_probe, series};
+use crate::executor::{rate_probe, series};
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::prepare::warnings::{options_without_effect, unread_replicas, warning};
 use crate::run::process::{command_line, start};

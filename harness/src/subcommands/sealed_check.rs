@@ -13,11 +13,11 @@ use platform::output;
 use report::exit_code::{Exit, Tally};
 use report::words;
 
-use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::file_tree::empty_folder;
-use crate::campaign::folder::FolderLock;
-use crate::campaign::pool::{Pool, Request, cores};
-use crate::failure::Faults;
+use crate::executor::child_runs::ChildRuns;
+use crate::executor::file_tree::empty_folder;
+use crate::executor::folder::FolderLock;
+use crate::executor::pool::{Pool, Request, cores};
+use crate::failure::FaultEffects;
 use crate::run::prepare::subject::Subject;
 use crate::run::sealed_world::repetition;
 use crate::run::{RunSpec, World};
@@ -144,7 +144,7 @@ pub(crate) fn run(args: &SealedCheckArgs) -> anyhow::Result<Tally> {
             if has_failed && !run.interrupted {
                 return Err(run.not_made().into());
             }
-            outcomes.push(run.evidence_of_history(Faults::Optional));
+            outcomes.push(run.evidence_of_history(FaultEffects::Optional));
         }
         if pool.is_stopped() {
             break;

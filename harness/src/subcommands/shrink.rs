@@ -3,7 +3,7 @@
 use report::exit_code::Tally;
 use report::files::WriteError;
 
-use crate::campaign::child_runs::ChildRuns;
+use crate::executor::child_runs::ChildRuns;
 use crate::explain::Progress;
 use crate::explain::shrink::{ShrinkSpec, shrink};
 use crate::run::process::relative_paths;

@@ -10,7 +10,7 @@ use report::exit_code::Tally;
 use report::recorded_run::RecordedRun;
 use sealed::events::PACKETS;
 
-use crate::campaign::child_runs::ChildRuns;
+use crate::executor::child_runs::ChildRuns;
 use crate::explain::rerun;
 use crate::explain::trace::trace;
 use crate::run::sealed_world::{self, repetition};

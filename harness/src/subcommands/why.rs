@@ -2,7 +2,7 @@
 
 use report::exit_code::Tally;
 
-use crate::campaign::child_runs::ChildRuns;
+use crate::executor::child_runs::ChildRuns;
 use crate::explain::Progress;
 use crate::explain::why::{WhySpec, why};
 use crate::run::process::relative_paths;

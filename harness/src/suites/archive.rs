@@ -8,18 +8,18 @@ use report::exit_code::Exit;
 use super::files::{RECORD, records};
 use super::record::{NightRecord, Record};
 use super::sample_report;
-use crate::campaign::archive::{ExportedNight, Pruned, Retention};
-use crate::campaign::file_tree::{copy_file, create_folder, is_below, remove_folder};
-use crate::campaign::folder::{FolderLock, Night, Nights, RUNS};
-use crate::campaign::run_record::RunRecord;
 use crate::comparison::RunGroup;
 use crate::comparison::nights::NightFigures;
+use crate::executor::archive::{ExportedNight, Pruned, Retention};
+use crate::executor::file_tree::{copy_file, create_folder, is_below, remove_folder};
+use crate::executor::folder::{CampaignFolder, CampaignFolders, FolderLock, RUNS};
+use crate::executor::run_record::RunRecord;
 use crate::night::bug_report;
 use crate::night::item::Kind;
 
 /// Removes the oldest nights, and the valid runs of all but the newest ones. Folders that the user
 /// has named stay as they are.
-pub(crate) fn prune(nights: &Nights, retention: &Retention) -> anyhow::Result<Pruned> {
+pub(crate) fn prune(nights: &CampaignFolders, retention: &Retention) -> anyhow::Result<Pruned> {
     let mut pruned = Pruned::default();
     let mut left = Vec::new();
     for NightRecord { name, mut record } in records(nights.all()) {
@@ -43,13 +43,13 @@ pub(crate) fn prune(nights: &Nights, retention: &Retention) -> anyhow::Result<Pr
         left.push(NightRecord { name, record });
     }
     if pruned.kept > 0 {
-        write_all_pages(nights, &left, Night::is_dated)?;
+        write_all_pages(nights, &left, CampaignFolder::is_dated)?;
     }
     Ok(pruned)
 }
 
 /// Returns their number. A night in which a process works keeps them.
-fn remove_valid_runs(night: &Night, record: &mut Record) -> anyhow::Result<u64> {
+fn remove_valid_runs(night: &CampaignFolder, record: &mut Record) -> anyhow::Result<u64> {
     let Ok(_lock) = FolderLock::take(&night.path) else { return Ok(0) };
     let valid = take_valid_folders(record);
     let slots: Vec<PathBuf> = valid.iter().filter_map(|run| slot_of(run)).collect();
@@ -62,7 +62,10 @@ fn remove_valid_runs(night: &Night, record: &mut Record) -> anyhow::Result<u64> 
 
 /// Writes the pages of all nights to `site`, without links to valid runs. Only the newest sample
 /// report is exported. Returns the nights, newest first.
-pub(crate) fn export(folder: &Nights, site: &Nights) -> anyhow::Result<Vec<ExportedNight>> {
+pub(crate) fn export(
+    folder: &CampaignFolders,
+    site: &CampaignFolders,
+) -> anyhow::Result<Vec<ExportedNight>> {
     let mut records = records(folder.all());
     let mut has_sample = false;
     for NightRecord { name, record } in &mut records {
@@ -83,7 +86,7 @@ pub(crate) fn export(folder: &Nights, site: &Nights) -> anyhow::Result<Vec<Expor
         .collect())
 }
 
-fn exported(night: &Night, record: &Record) -> ExportedNight {
+fn exported(night: &CampaignFolder, record: &Record) -> ExportedNight {
     let conclusion = record.conclusion();
     let runs = record.judge.findings.shown_runs();
     let further = record.runs.iter().filter_map(|run| run.folder.clone());
@@ -102,7 +105,7 @@ fn exported(night: &Night, record: &Record) -> ExportedNight {
 
 /// The figures that the night in this folder has kept. None if it is no night of a suite.
 pub(crate) fn figures_of(folder: &Path) -> Option<NightFigures> {
-    let record = records([Night { path: folder.to_owned() }]).pop()?.record;
+    let record = records([CampaignFolder { path: folder.to_owned() }]).pop()?.record;
     let runs = || record.runs.iter().filter(|run| !run.repetition);
     let mut verdicts = BTreeMap::new();
     runs().for_each(|run| *verdicts.entry(run.exit().word().to_owned()).or_default() += 1);
@@ -129,9 +132,9 @@ fn slot_of(run: &str) -> Option<PathBuf> {
 
 /// Oldest first, so that the suite's own page ends up with all nights.
 fn write_all_pages(
-    folder: &Nights,
+    folder: &CampaignFolders,
     records: &[NightRecord],
-    is_written: fn(&Night) -> bool,
+    is_written: fn(&CampaignFolder) -> bool,
 ) -> anyhow::Result<()> {
     for (age, NightRecord { name, record }) in records.iter().enumerate().rev() {
         let night = folder.night(name);

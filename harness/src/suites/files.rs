@@ -8,16 +8,16 @@ use super::record::{FORMAT, NightRecord, Record};
 use super::regressions::{Changes, RegressionArgs};
 use super::trends::{self, Named};
 use super::{index, junit, released, sample_report};
-use crate::campaign::folder::{INDEX, JUNIT, Night, Nights};
-use crate::campaign::run_record::RunRecord;
 use crate::comparison::case_figures::CaseFigures;
+use crate::executor::folder::{CampaignFolder, CampaignFolders, INDEX, JUNIT};
+use crate::executor::run_record::RunRecord;
 use crate::night::bug_report;
 use crate::night::item::Conclusion;
 
 pub(super) const RECORD: &str = "record.json";
 
 impl Record {
-    pub(super) fn read(night: &Night) -> anyhow::Result<Record> {
+    pub(super) fn read(night: &CampaignFolder) -> anyhow::Result<Record> {
         let mut record: Record = serde_json::from_slice(&std::fs::read(night.path.join(RECORD))?)?;
         anyhow::ensure!(record.format == FORMAT, "its format {} is not known", record.format);
         if record.judge.runs == 0 && record.judge.findings.0.is_empty() {
@@ -27,12 +27,12 @@ impl Record {
     }
 
     /// Writes the record atomically.
-    pub(super) fn save(&self, night: &Night) -> Result<(), files::WriteError> {
+    pub(super) fn save(&self, night: &CampaignFolder) -> Result<(), files::WriteError> {
         files::write_json(&night.path.join(RECORD), self)
     }
 
     /// Adds a run that has ended, and the figures in its files.
-    pub(super) fn add_run(&mut self, night: &Night, run: RunRecord) {
+    pub(super) fn add_run(&mut self, night: &CampaignFolder, run: RunRecord) {
         let is_judged =
             matches!(run.exit(), Exit::Valid | Exit::Invalid | Exit::Unknown | Exit::NotRecovered);
         if let Some(folder) = &run.folder
@@ -51,7 +51,7 @@ impl Record {
     }
 
     /// Writes the record, and the pages of the findings that have changed.
-    pub(super) fn save_with_findings(&mut self, night: &Night) -> anyhow::Result<()> {
+    pub(super) fn save_with_findings(&mut self, night: &CampaignFolder) -> anyhow::Result<()> {
         bug_report::write_all(&night.path, &mut self.judge, &|_| Vec::new())?;
         self.entries.clone_from(&self.judge.acceptance.entries);
         Ok(self.save(night)?)
@@ -61,8 +61,8 @@ impl Record {
     /// are the nights beside it, which are not its history if it is a shard.
     pub(super) fn publish(
         &mut self,
-        nights: &Nights,
-        night: &Night,
+        nights: &CampaignFolders,
+        night: &CampaignFolder,
         earlier: &[NightRecord],
         history: &[NightRecord],
         options: RegressionArgs,
@@ -82,8 +82,8 @@ impl Record {
     /// Writes the trends up to this night, which is the newest.
     pub(super) fn write_trends(
         &self,
-        nights: &Nights,
-        night: &Night,
+        nights: &CampaignFolders,
+        night: &CampaignFolder,
         earlier: &[NightRecord],
     ) -> Result<(), files::WriteError> {
         let earlier = earlier.iter().map(|NightRecord { name, record }| Named { name, record });
@@ -97,8 +97,8 @@ impl Record {
     /// Writes the page and the JUnit file of this night, which is the newest, and the page of all.
     pub(super) fn write_pages(
         &self,
-        nights: &Nights,
-        night: &Night,
+        nights: &CampaignFolders,
+        night: &CampaignFolder,
         earlier: &[NightRecord],
     ) -> anyhow::Result<()> {
         files::write_atomically(&night.path.join(INDEX), index::render(self, earlier).as_bytes())?;
@@ -114,8 +114,8 @@ impl Record {
 
 /// The records of these nights with the names of their folders, newest first. Unreadable records, and
 /// those of another format, are left out with a warning.
-pub(super) fn records(nights: impl IntoIterator<Item = Night>) -> Vec<NightRecord> {
-    let read = |night: Night| {
+pub(super) fn records(nights: impl IntoIterator<Item = CampaignFolder>) -> Vec<NightRecord> {
+    let read = |night: CampaignFolder| {
         let path = Some(night.path.join(RECORD)).filter(|path| path.exists())?;
         let warn =
             |reason| output::note(&format!("warning: {} is ignored: {reason}", path.display()));
@@ -135,7 +135,7 @@ mod tests {
     #[test]
     fn nights_are_found_again_in_the_order_of_their_starts() {
         let out = tempfile::tempdir().unwrap();
-        let nights = Nights::new(out.path(), "nightly").unwrap();
+        let nights = CampaignFolders::new(out.path(), "nightly").unwrap();
         for (name, started) in
             [("2026-11-23", "21T02"), ("2026-11-22", "22T02"), ("2026-11-22.2", "22T20")]
         {

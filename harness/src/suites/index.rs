@@ -9,10 +9,10 @@ use report::words;
 
 use super::record::{NightRecord, Record, items_of};
 use super::{coverage, sample_report, trends};
-use crate::campaign::key_figures::KeyFigures;
-use crate::campaign::page::{page, report_link, sign};
-use crate::campaign::run_record::RunRecord;
+use crate::executor::key_figures::KeyFigures;
+use crate::executor::run_record::RunRecord;
 use crate::night::item::{Conclusion, Item};
+use crate::render::page::{page, report_link, sign};
 
 /// Number of suite runs in the trend.
 const TREND_MAX: usize = 14;

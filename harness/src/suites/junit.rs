@@ -6,7 +6,7 @@ use quick_junit::{Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
 use report::exit_code::Exit;
 
 use super::record::{Record, items_of};
-use crate::campaign::run_record::RunRecord;
+use crate::executor::run_record::RunRecord;
 use crate::night::item::{Item, Kind};
 use crate::night::views::test_status;
 

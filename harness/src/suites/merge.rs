@@ -9,10 +9,10 @@ use super::files::records;
 use super::record::{FORMAT, Record};
 use super::regressions::RegressionArgs;
 use super::source::strike;
-use crate::campaign::folder::{Night, Nights, now};
-use crate::campaign::shards::{Merged, MergedNight, Part};
-use crate::findings::accepted::Accepted;
-use crate::findings::expected::EntryReport;
+use crate::acceptance::Accepted;
+use crate::executor::folder::{CampaignFolder, CampaignFolders, now};
+use crate::executor::shards::{Merged, MergedNight, Part};
+use crate::night::expected::EntryReport;
 
 /// Writes the record and the pages of `night`. It gets the files of all runs that were not valid, and of
 /// one valid run of each case.
@@ -21,12 +21,12 @@ pub(crate) fn merge(
     mut merged: Merged,
     accepted: &Accepted,
     options: RegressionArgs,
-    folder: &Nights,
-    night: &Night,
+    folder: &CampaignFolders,
+    night: &CampaignFolder,
 ) -> anyhow::Result<MergedNight> {
     let mut whole: Option<Record> = None;
     for part in parts {
-        let read = Record::read(&Night { path: part.folder.clone() });
+        let read = Record::read(&CampaignFolder { path: part.folder.clone() });
         let mut record = match read {
             Ok(record) => record,
             Err(error) => {
@@ -67,7 +67,7 @@ pub(crate) fn merge(
     Ok(MergedNight { headline: Some(whole.cases_run()), merged, tally: conclusion.tally(), text })
 }
 
-fn move_runs(record: &mut Record, part: &Part, night: &Night) -> anyhow::Result<()> {
+fn move_runs(record: &mut Record, part: &Part, night: &CampaignFolder) -> anyhow::Result<()> {
     record.coverage = sum(record.runs.iter_mut().flat_map(|run| std::mem::take(&mut run.coverage)));
     let mut shown_cases = BTreeSet::new();
     for run in record.runs.iter_mut().rev() {

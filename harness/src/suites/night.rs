@@ -18,15 +18,15 @@ use super::rounds::{Rounds, failed_seeds};
 use super::source::{Cases, strike};
 use super::systems::Systems;
 use super::{names, order, select, split, terminal};
-use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::folder::{FolderLock, Night, Nights, now};
-use crate::campaign::jobs::Limits;
-use crate::campaign::machine::Machine;
-use crate::campaign::pool::cores;
-use crate::campaign::shards::{ShardArgs, ShardRecord, ShardRun};
-use crate::findings::accepted::AcceptedFile;
-use crate::findings::expected::EntryReport;
+use crate::acceptance::AcceptedFile;
+use crate::executor::child_runs::ChildRuns;
+use crate::executor::folder::{CampaignFolder, CampaignFolders, FolderLock, now};
+use crate::executor::jobs::JobLimits;
+use crate::executor::machine::Machine;
+use crate::executor::pool::cores;
+use crate::executor::shards::{ShardArgs, ShardRecord, ShardRun};
 use crate::night::driver::{Driver, EXPLAINING_MIN};
+use crate::night::expected::EntryReport;
 use crate::night::history::current_commit;
 use crate::night::triage::Triage;
 use crate::night::untested::{Untested, Waivers};
@@ -106,7 +106,7 @@ pub(crate) struct Ended {
 
 /// The folder and the record of the night in which a command works.
 struct Open {
-    night: Night,
+    night: CampaignFolder,
     record: Record,
     /// The other nights beside it, newest first.
     earlier: Vec<NightRecord>,
@@ -159,7 +159,7 @@ impl Selection {
         skipped.extend(systems.fit_to(&machine, &mut suite.cases, &mut untested));
         untested.announce(shard.is_some())?;
 
-        let nights = Nights::new(spec.shard.earlier(&spec.out), &suite.name)?;
+        let nights = CampaignFolders::new(spec.shard.earlier(&spec.out), &suite.name)?;
         let home =
             shard.as_ref().map_or_else(|| Ok(nights.clone()), |shard| shard.home(&spec.out))?;
         let is_fresh =
@@ -180,7 +180,7 @@ impl Selection {
 
         let budget =
             spec.budget.map(|budget| shard.as_ref().map_or(budget, |shard| shard.left_of(budget)));
-        let limits = Limits {
+        let limits = JobLimits {
             jobs: match spec.jobs {
                 // Its runs would meet in one cluster.
                 0 if systems.has_external() => 1,
@@ -233,7 +233,7 @@ fn make_runs(
     runs: &ChildRuns,
     source: &mut Cases<'_>,
     spec: &SuiteSpec,
-    limits: Limits,
+    limits: JobLimits,
 ) -> anyhow::Result<()> {
     let Cases { cases, systems, accepted, night, .. } = *source;
     let triage = Triage::new(night.path.clone(), systems.baselines(cases), |_| {});
@@ -285,7 +285,12 @@ fn announce(suite: &Suite, record: &Record, jobs: usize) {
 
 /// Continues the latest night of the suite if it was stopped and has the same cases, or begins a new
 /// one.
-fn open(spec: &SuiteSpec, is_fresh: bool, suite: &Suite, home: &Nights) -> anyhow::Result<Open> {
+fn open(
+    spec: &SuiteSpec,
+    is_fresh: bool,
+    suite: &Suite,
+    home: &CampaignFolders,
+) -> anyhow::Result<Open> {
     let mut earlier = records(home.all());
     let cases: Vec<CaseRecord> = suite.cases.iter().map(|case| case.record.clone()).collect();
     let newest = earlier.iter().position(|night| home.night(&night.name).is_dated());

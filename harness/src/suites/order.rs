@@ -48,7 +48,7 @@ pub(super) fn order<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::run_record::RunRecord;
+    use crate::executor::run_record::RunRecord;
     use crate::suites::record::fixtures::{case, record, run};
 
     #[test]

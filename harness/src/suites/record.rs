@@ -10,14 +10,14 @@ use serde::{Deserialize, Serialize};
 
 use super::last_good::{self, CaseTurns};
 use super::regressions::Changes;
-use crate::campaign::job_summary::JobSummary;
-use crate::campaign::run_record::RunRecord;
-use crate::campaign::shards::Merged;
 use crate::comparison::case_figures::CaseFigures;
 use crate::comparison::series::{Kind, SAMPLES_MIN};
-use crate::findings::expected::EntryReport;
+use crate::executor::run_record::RunRecord;
+use crate::executor::shards::Merged;
+use crate::night::expected::EntryReport;
 use crate::night::item::{Conclusion, Item, Kind as ItemKind, Note};
 use crate::night::judge::Judge;
+use crate::render::markdown::JobSummary;
 
 /// Version of `record.json`.
 pub(super) const FORMAT: u32 = 1;

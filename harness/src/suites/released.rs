@@ -5,11 +5,11 @@ use std::path::Path;
 use report::exit_code::Exit;
 
 use super::record::Record;
-use crate::campaign::evidence::{HARNESS, USAGE};
-use crate::campaign::run_record::RunRecord;
-use crate::failure::{Evidence, Gap, GapKind, RECOVERY, Signature};
-use crate::findings::accepted::{Accepted, Label};
-use crate::findings::expected::EntryReport;
+use crate::acceptance::{Accepted, Label};
+use crate::executor::run_record::RunRecord;
+use crate::failure::{Evidence, InconclusiveCheck, InconclusiveKind, RECOVERY, Signature};
+use crate::failure::{HARNESS, USAGE};
+use crate::night::expected::EntryReport;
 use crate::night::finding::{Finding, JudgedRun};
 
 /// `root` is the folder of the night. Each run keeps the meaning that it had.
@@ -55,19 +55,19 @@ pub(super) fn upgrade(record: &mut Record, root: &Path) {
 /// The first releases recorded only an exit code and a summary.
 fn evidence_of(run: &RunRecord) -> Evidence {
     let gap = |kind, check| Evidence {
-        gaps: vec![Gap::new(kind, check, run.summary.clone())],
+        inconclusive: vec![InconclusiveCheck::new(kind, check, run.summary.clone())],
         ..Evidence::default()
     };
     let failure =
         |check| Evidence { failures: vec![Signature::of_check(check)], ..Evidence::default() };
     match (run.exit(), &run.evidence) {
         (Exit::Valid, _) => Evidence::default(),
-        (Exit::BadUsage, _) => gap(GapKind::Missed, USAGE),
+        (Exit::BadUsage, _) => gap(InconclusiveKind::NothingTested, USAGE),
         (_, Some(evidence)) => evidence.clone(),
         (Exit::Invalid, None) if run.accepted.is_none() => {
             failure(run.violation.as_deref().unwrap_or(&run.case))
         }
         (Exit::Invalid | Exit::NotRecovered, None) => failure(RECOVERY),
-        (_, None) => gap(GapKind::Undecided, HARNESS),
+        (_, None) => gap(InconclusiveKind::Undecided, HARNESS),
     }
 }

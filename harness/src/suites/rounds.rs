@@ -5,8 +5,8 @@ use systems::seed::stream;
 
 use super::definition::Case;
 use super::record::NightRecord;
-use crate::campaign::jobs::Job;
-use crate::campaign::seeds::{SEEDS, conclusive_seed};
+use crate::executor::jobs::Job;
+use crate::executor::seeds::{SEEDS, conclusive_seed};
 
 /// Most characters of a case in the name of a folder, which has at most 255 with the seed and a suffix.
 const NAME_MAX: usize = 200;
@@ -83,7 +83,7 @@ mod tests {
     #[cfg(feature = "store")]
     #[test]
     fn every_fault_of_a_built_in_suite_acts_alone_once() {
-        use crate::campaign::seeds::acts_alone;
+        use crate::executor::seeds::acts_alone;
         use crate::run::prepare::resolved::ResolvedRun;
 
         let is_conclusive = |job: &Job, seed| {

@@ -4,14 +4,14 @@ use report::exit_code::Exit;
 use report::files;
 
 use super::record::Record;
-use crate::campaign::file_tree::create_folder;
-use crate::campaign::folder::Night;
+use crate::executor::file_tree::create_folder;
+use crate::executor::folder::CampaignFolder;
 
 /// Its path in the folder of a night.
 pub(super) const FILE: &str = "sample/report.html";
 
 /// Copies the report of the valid run with the most faults, and returns the title of that run.
-pub(super) fn keep(record: &Record, night: &Night) -> anyhow::Result<Option<String>> {
+pub(super) fn keep(record: &Record, night: &CampaignFolder) -> anyhow::Result<Option<String>> {
     let valid = record.runs.iter().filter(|run| run.exit() == Exit::Valid && run.folder.is_some());
     let Some(run) = valid.max_by_key(|run| run.faults_installed) else { return Ok(None) };
     let folder = night.path.join(run.folder.as_deref().unwrap_or_default());

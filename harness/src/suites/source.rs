@@ -8,14 +8,14 @@ use super::definition::Case;
 use super::record::{NightRecord, Record};
 use super::rounds::Rounds;
 use super::systems::Systems;
-use crate::campaign::folder::{Night, Nights};
-use crate::campaign::jobs::{EndedJob, Job};
-use crate::campaign::run_record::RunRecord;
-use crate::campaign::shards::ShardRun;
-use crate::failure::Faults;
-use crate::findings::accepted::Accepted;
-use crate::findings::green::Standing;
+use crate::acceptance::Accepted;
+use crate::executor::folder::{CampaignFolder, CampaignFolders};
+use crate::executor::jobs::{EndedJob, Job};
+use crate::executor::run_record::RunRecord;
+use crate::executor::shards::ShardRun;
+use crate::failure::FaultEffects;
 use crate::night::driver::Source;
+use crate::night::green::Standing;
 use crate::night::judge::{Judge, Purpose};
 use crate::night::portable;
 use crate::night::triage::Triage;
@@ -32,8 +32,8 @@ pub(super) struct Cases<'a> {
     /// Whether further rounds follow.
     pub(super) has_budget: bool,
 
-    pub(super) night: &'a Night,
-    pub(super) home: &'a Nights,
+    pub(super) night: &'a CampaignFolder,
+    pub(super) home: &'a CampaignFolders,
     pub(super) earlier: &'a [NightRecord],
     pub(super) shard: Option<&'a ShardRun>,
 }
@@ -80,7 +80,11 @@ impl Source for Cases<'_> {
     }
 
     fn purpose(&self, ended: &EndedJob) -> Purpose {
-        if self.is_case(&ended.job) { Purpose::Case(Faults::Required) } else { Purpose::FollowUp }
+        if self.is_case(&ended.job) {
+            Purpose::Case(FaultEffects::Required)
+        } else {
+            Purpose::FollowUp
+        }
     }
 
     fn learn(&mut self, ended: &EndedJob, _: Option<&Standing>) -> anyhow::Result<bool> {

@@ -6,8 +6,8 @@ use std::time::Duration;
 use systems::seed::stream;
 
 use super::definition::Case;
-use crate::campaign::jobs::expected;
-use crate::campaign::shards::Shard;
+use crate::executor::jobs::expected;
+use crate::executor::shards::Shard;
 use crate::usage::BadUsage;
 
 pub(super) fn planned(case: &Case) -> Duration {

@@ -9,9 +9,9 @@ use platform::{FabricChoice, PlatformChoice};
 
 use super::definition::Case;
 use super::record::Skipped;
-use crate::campaign::machine::Machine;
-use crate::findings::accepted::{Accepted, AcceptedFile};
-use crate::findings::isolate::Baseline;
+use crate::acceptance::{Accepted, AcceptedFile};
+use crate::executor::machine::Machine;
+use crate::explain::isolate::Baseline;
 use crate::night::controls::Controlled;
 use crate::night::portable;
 use crate::night::untested::Untested;

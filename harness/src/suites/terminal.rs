@@ -8,7 +8,7 @@ use report::words;
 use super::definition::{Case, Suite};
 use super::record::{Record, Skipped};
 use super::split::planned;
-use crate::campaign::folder::{INDEX, Night};
+use crate::executor::folder::{CampaignFolder, INDEX};
 use crate::night::item::Conclusion;
 
 /// The expected time of all runs of one round, one after the other.
@@ -41,7 +41,7 @@ pub(super) fn listing(suite: &Suite, skipped: &[Skipped]) -> String {
 pub(super) fn last_lines(
     record: &Record,
     conclusion: &Conclusion,
-    night: &Night,
+    night: &CampaignFolder,
     exit: Exit,
 ) -> String {
     let [valid, invalid, other] = record.counts();

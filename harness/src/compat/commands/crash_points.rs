@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use clap::Args;
 
-use crate::campaign::child_runs::ChildRuns;
 use crate::crash_points::CrashPointsSpec;
 pub use crate::crash_points::{CrashKind, Crashing};
+use crate::executor::child_runs::ChildRuns;
 use crate::explain::rerun::RerunOptions;
 use crate::usage::duration;
 

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::Args;
 
 use crate::run::World;
-pub use crate::subcommands::findings::TableError;
-use crate::subcommands::findings::{self, FindingsSpec};
+pub use crate::subcommands::published_findings::TableError;
+use crate::subcommands::published_findings::{self, FindingsSpec};
 
 /// Options of `findings`.
 #[derive(Debug, Args)]
@@ -31,7 +31,7 @@ pub struct FindingsArgs {
     pub list: bool,
 }
 
-/// Reproduces the findings, and writes their page.
+/// Reproduces the published_findings, and writes their page.
 pub fn run(args: &FindingsArgs) -> anyhow::Result<i32> {
     let spec = FindingsSpec {
         only: args.only.clone(),
@@ -42,5 +42,5 @@ pub fn run(args: &FindingsArgs) -> anyhow::Result<i32> {
         list: args.list,
         adapter: None,
     };
-    Ok(findings::run(&spec)?.exit_code())
+    Ok(published_findings::run(&spec)?.exit_code())
 }

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use clap::Args;
 use report::recorded_run::{self, ReadRunError};
 
-use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::pool::NotMade;
+use crate::executor::child_runs::ChildRuns;
+use crate::executor::pool::NotMade;
 use crate::explain::replay::{self as explain, ReplaySpec};
 use crate::explain::rerun::RerunOptions;
 use crate::scenario::{self, Scenario, ScenarioError};

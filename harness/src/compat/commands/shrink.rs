@@ -11,7 +11,7 @@ use report::files::WriteError;
 use report::numbers::RecoveryOutcome;
 use report::recorded_run::{self, ReadRunError};
 
-use crate::campaign::child_runs::ChildRuns;
+use crate::executor::child_runs::ChildRuns;
 use crate::explain::Progress;
 use crate::explain::shrink::{self as explain, ShrinkSpec};
 use crate::scenario::{self, Scenario, ScenarioError};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use crate::campaign::child_runs::ChildRuns;
+use crate::executor::child_runs::ChildRuns;
 use crate::explain::Progress;
 use crate::explain::why::{WhySpec, why};
 use crate::usage::duration;

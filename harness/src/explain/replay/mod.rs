@@ -18,12 +18,12 @@ use report::recorded_run;
 
 use self::differences::{RunOutcome, differences};
 use super::rerun::{self, RerunOptions};
-use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::evidence;
-use crate::campaign::pool::{Pool, Request, cancel_signal};
-use crate::failure::Faults;
-use crate::findings::groups;
-use crate::findings::oracle::{Answer, Oracle};
+use crate::executor::child_runs::ChildRuns;
+use crate::executor::pool::{Pool, Request, cancel_signal};
+use crate::explain::oracle::{Oracle, OracleAnswer};
+use crate::failure::FaultEffects;
+use crate::grouping;
+use crate::run::detection::evidence;
 use crate::run::records::recorded_images;
 use crate::run::sealed_world::repetition::{self, Maker};
 
@@ -76,8 +76,9 @@ pub(crate) fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> any
         repetition::warn_of_changes(&spec.run, description);
     }
 
-    let lead = groups::groups(crate::run::failures::read(&spec.run)).into_iter().take(1);
-    let oracle = Oracle::new(lead.map(|group| group.lead.signature).collect(), Faults::Required);
+    let lead = grouping::group_failures(crate::run::detection::read(&spec.run)).into_iter().take(1);
+    let oracle =
+        Oracle::new(lead.map(|group| group.lead.signature).collect(), FaultEffects::Required);
     let mut answers = Vec::new();
     let mut tally = Tally::planned(spec.runs.into());
     let mut requests =
@@ -106,7 +107,7 @@ pub(crate) fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> any
         show(&format!("{}\nreport         {}\n", lines.join("\n"), report(folder)));
         tally.add(run.verdict());
         let answer = oracle.ask(&run.evidence());
-        if let Answer::Other(failure) = &answer {
+        if let OracleAnswer::Other(failure) = &answer {
             show(&format!("other failure  {failure}\n"));
         }
         answers.push(answer);
@@ -135,9 +136,9 @@ pub(crate) fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> any
 }
 
 /// Counts the repetitions that ended like the original run. An undecided one is like no other.
-fn reproduction(original: &Answer, repetitions: &[Answer]) -> String {
-    let is_undecided = |answer: &&Answer| matches!(answer, Answer::NotReached(_));
-    let is_same = |answer: &&Answer| *answer == original && !is_undecided(answer);
+fn reproduction(original: &OracleAnswer, repetitions: &[OracleAnswer]) -> String {
+    let is_undecided = |answer: &&OracleAnswer| matches!(answer, OracleAnswer::NotReached(_));
+    let is_same = |answer: &&OracleAnswer| *answer == original && !is_undecided(answer);
     format!(
         "{} of {} ended as before, {} undecided",
         repetitions.iter().filter(is_same).count(),
@@ -178,12 +179,12 @@ mod tests {
     #[test]
     fn only_the_same_failure_reproduces_an_invalid_run() {
         let repetitions = [
-            Answer::Same,
-            Answer::Other(String::new()),
-            Answer::Passed,
-            Answer::NotReached(String::new()),
+            OracleAnswer::Same,
+            OracleAnswer::Other(String::new()),
+            OracleAnswer::Passed,
+            OracleAnswer::NotReached(String::new()),
         ];
-        for original in [Answer::Same, Answer::Passed] {
+        for original in [OracleAnswer::Same, OracleAnswer::Passed] {
             assert_eq!(
                 reproduction(&original, &repetitions),
                 "1 of 4 ended as before, 1 undecided"

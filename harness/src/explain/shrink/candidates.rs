@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 use report::exit_code::Exit;
 
 use super::minimise::{Clues, Judge, minimise};
-use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::jobs::expected;
-use crate::campaign::pool::{Pool, Request, cancel_signal};
+use crate::executor::child_runs::ChildRuns;
+use crate::executor::jobs::expected;
+use crate::executor::pool::{Pool, Request, cancel_signal};
 use crate::explain::Progress;
-use crate::failure::Needs;
-use crate::findings::oracle::{Answer, Oracle};
+use crate::explain::oracle::{Oracle, OracleAnswer};
+use crate::failure::FaultsAndSettings;
 use crate::run::RunSpec;
 use crate::scenario::Step;
 
@@ -44,10 +44,10 @@ pub(super) struct Reproduction {
 }
 
 impl Reproduction {
-    fn count(outcomes: &[Answer]) -> Reproduction {
+    fn count(outcomes: &[OracleAnswer]) -> Reproduction {
         let runs = outcomes.len();
-        let failed = outcomes.iter().filter(|outcome| **outcome == Answer::Same).count();
-        let valid = outcomes.iter().filter(|outcome| **outcome == Answer::Passed).count();
+        let failed = outcomes.iter().filter(|outcome| **outcome == OracleAnswer::Same).count();
+        let valid = outcomes.iter().filter(|outcome| **outcome == OracleAnswer::Passed).count();
         Reproduction { runs, failed, undecided: runs - failed - valid }
     }
 }
@@ -134,13 +134,13 @@ impl<'a> Runs<'a> {
     pub(super) fn rate(&mut self, candidate: &RunSpec, times: u32) -> Reproduction {
         let mut waiting = std::iter::repeat_n(candidate, times as usize).cloned();
         let ended = (0..times).map_while(|_| self.next(&mut waiting));
-        let outcomes: Vec<Answer> = ended.map(|(_, outcome)| outcome).collect();
+        let outcomes: Vec<OracleAnswer> = ended.map(|(_, outcome)| outcome).collect();
         self.cancel(candidate);
         Reproduction::count(&outcomes)
     }
 
     /// Runs the candidates of [`minimise`], until none is left or no run can be made.
-    pub(super) fn search(&mut self, start: &RunSpec, failure: &Clues, needs: &Needs) {
+    pub(super) fn search(&mut self, start: &RunSpec, failure: &Clues, needs: &FaultsAndSettings) {
         while self.broken.is_none() {
             let open = Forecast::open(&self.answers, start, failure, needs);
             let Some((_, first)) = open.first() else { break };
@@ -170,7 +170,7 @@ impl<'a> Runs<'a> {
         let mut fails = false;
         while !fails && outcomes.len() < self.limits.tries as usize {
             let Some((tried, outcome)) = self.next(waiting) else { return false };
-            fails = outcome == Answer::Same;
+            fails = outcome == OracleAnswer::Same;
             outcomes.push(outcome);
             if fails {
                 self.smallest = Some(tried);
@@ -179,7 +179,7 @@ impl<'a> Runs<'a> {
         self.answers.insert(key(candidate), fails);
         let Reproduction { runs, undecided, .. } = Reproduction::count(&outcomes);
         let mut details = workloads::plural::counted(runs as u64, "run");
-        let refused = Answer::NotReached(REFUSED.to_owned());
+        let refused = OracleAnswer::NotReached(REFUSED.to_owned());
         let verdict = if outcomes.iter().all(|outcome| *outcome == refused) {
             "not possible"
         } else if fails || undecided == 0 {
@@ -187,7 +187,8 @@ impl<'a> Runs<'a> {
             if fails { "fails still " } else { "did not fail" }
         } else {
             self.undecided += 1;
-            if let Some(outcome) = outcomes.iter().find(|outcome| **outcome != Answer::Passed) {
+            if let Some(outcome) = outcomes.iter().find(|outcome| **outcome != OracleAnswer::Passed)
+            {
                 details.push_str(&format!("; {outcome}"));
             }
             "undecided   "
@@ -197,7 +198,10 @@ impl<'a> Runs<'a> {
     }
 
     /// Waits for the next run. None if it was not run to its end, and `broken` has the reason.
-    fn next(&mut self, waiting: &mut impl Iterator<Item = RunSpec>) -> Option<(RunSpec, Answer)> {
+    fn next(
+        &mut self,
+        waiting: &mut impl Iterator<Item = RunSpec>,
+    ) -> Option<(RunSpec, OracleAnswer)> {
         let request = || {
             let Some(candidate) = waiting.next() else { return Ok(None) };
             let expected = if candidate.is_sealed() { self.took } else { expected(&candidate) };
@@ -216,13 +220,13 @@ impl<'a> Runs<'a> {
                 self.made += 1;
                 self.took = run.took;
                 let outcome = match run.exit {
-                    Exit::BadUsage => Answer::NotReached(REFUSED.to_owned()),
+                    Exit::BadUsage => OracleAnswer::NotReached(REFUSED.to_owned()),
                     _ => self.oracle.ask(&run.evidence()),
                 };
                 // To save space, runs that did not fail are deleted; of the others only the node
                 // data is.
                 match &run.folder {
-                    Some(folder) if outcome == Answer::Same => {
+                    Some(folder) if outcome == OracleAnswer::Same => {
                         if !self.keeps_data {
                             remove_data(folder);
                         }
@@ -257,7 +261,7 @@ impl<'a> Runs<'a> {
 struct Forecast<'a> {
     answers: &'a HashMap<String, bool>,
     /// A candidate without these faults cannot fail.
-    needs: &'a Needs,
+    needs: &'a FaultsAndSettings,
     open: Vec<(String, RunSpec)>,
 }
 
@@ -267,7 +271,7 @@ impl Forecast<'_> {
         answers: &HashMap<String, bool>,
         start: &RunSpec,
         failure: &Clues,
-        needs: &Needs,
+        needs: &FaultsAndSettings,
     ) -> Vec<(String, RunSpec)> {
         let mut forecast = Forecast { answers, needs, open: Vec::new() };
         let _ = minimise(start.clone(), failure, &mut forecast);
@@ -277,9 +281,9 @@ impl Forecast<'_> {
 
 impl Judge for Forecast<'_> {
     fn fails(&mut self, what: &str, candidate: &RunSpec) -> bool {
-        let has = Needs {
+        let has = FaultsAndSettings {
             faults: candidate.steps.iter().filter_map(Step::class).collect(),
-            ..Needs::default()
+            ..FaultsAndSettings::default()
         };
         if self.open.len() == OPEN_MAX || !has.meet_faults(&self.needs.faults) {
             return false;
@@ -351,11 +355,12 @@ mod tests {
         let mut in_rounds = TwoSteps(Vec::new());
         let mut answers = HashMap::new();
         assert_eq!(
-            Forecast::open(&answers, &start, &Clues::default(), &Needs::default()).len(),
+            Forecast::open(&answers, &start, &Clues::default(), &FaultsAndSettings::default())
+                .len(),
             OPEN_MAX
         );
         while let open @ [_, ..] =
-            &Forecast::open(&answers, &start, &Clues::default(), &Needs::default())[..]
+            &Forecast::open(&answers, &start, &Clues::default(), &FaultsAndSettings::default())[..]
         {
             for (what, candidate) in open {
                 let fails = in_rounds.fails(what, candidate);
@@ -371,10 +376,10 @@ mod tests {
     #[test]
     fn a_run_that_is_neither_valid_nor_the_same_failure_is_undecided() {
         let answers = [
-            Answer::Passed,
-            Answer::Same,
-            Answer::Other(String::new()),
-            Answer::NotReached(String::new()),
+            OracleAnswer::Passed,
+            OracleAnswer::Same,
+            OracleAnswer::Other(String::new()),
+            OracleAnswer::NotReached(String::new()),
         ];
         assert_eq!(
             Reproduction::count(&answers),

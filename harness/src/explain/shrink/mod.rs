@@ -39,14 +39,15 @@ use self::candidates::{Broken, Limits, Reproduction, Runs};
 use self::minimise::Clues;
 use super::Progress;
 use super::rerun::{self, Rerun, RerunOptions};
-use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::file_tree::remove_folder;
-use crate::campaign::folder::FolderLock;
-use crate::failure::{Faults, Needs, Signature};
-use crate::findings::groups;
-use crate::findings::kept_test::{self, KeptTest};
-use crate::findings::oracle::Oracle;
+use crate::executor::child_runs::ChildRuns;
+use crate::executor::file_tree::remove_folder;
+use crate::executor::folder::FolderLock;
+use crate::explain::kept_test::{self, KeptTest};
+use crate::explain::oracle::Oracle;
+use crate::failure::{FaultEffects, FaultsAndSettings, Signature};
+use crate::grouping;
 use crate::run::RunSpec;
+use crate::run::detection;
 use crate::run::process::command_line;
 use crate::run::sealed_world::kept_files;
 use crate::scenario::Rate;
@@ -118,9 +119,9 @@ pub struct ShrinkSpec {
 pub(crate) struct Goal {
     /// A group of failures. A smaller run must have the first.
     pub(crate) failures: Vec<Signature>,
-    pub(crate) accepted: crate::findings::accepted::Accepted,
+    pub(crate) accepted: crate::acceptance::Accepted,
     /// The faults that it is known to need, so that no run without them is tried.
-    pub(crate) needs: Needs,
+    pub(crate) needs: FaultsAndSettings,
 }
 
 /// The result of shrinking a finding.
@@ -182,14 +183,14 @@ fn search(
 ) -> anyhow::Result<Ended> {
     let deadline = Instant::now() + spec.budget.mul_f64(share);
     let Rerun { spec: original, jobs, .. } = spec.rerun.open(&spec.run)?;
-    let failure = goal.failures.first().and_then(|lead| groups::named_in(&spec.run, lead));
+    let failure = goal.failures.first().and_then(|lead| detection::find(&spec.run, lead));
     let failure = failure.ok_or_else(|| BadUsage(nothing_to_shrink(&spec.run)))?;
     let lock = FolderLock::create(&spec.run.join(FOLDER))?;
     let limits = Limits { jobs, tries: spec.tries, deadline };
     let oracle = Oracle {
         wanted: vec![failure.signature.clone()],
         accepted: goal.accepted.clone(),
-        faults: Faults::Required,
+        faults: FaultEffects::Required,
     };
     let mut tried = Runs::new(runs, candidates(&spec.run), limits, oracle.clone(), progress);
     // Without time for a rate, the last candidate that failed is the result.
@@ -256,9 +257,10 @@ pub(crate) fn shrink(
 ) -> anyhow::Result<Shrunk> {
     let deadline = Instant::now() + spec.budget;
     let accepted = rerun::accepted(&spec.run)?;
-    let failures =
-        groups::first_in(&spec.run, &accepted)?.map(|group| group.signatures()).unwrap_or_default();
-    let goal = Goal { failures, accepted, needs: Needs::default() };
+    let failures = grouping::first_group(&spec.run, &accepted)?
+        .map(|group| group.signatures())
+        .unwrap_or_default();
+    let goal = Goal { failures, accepted, needs: FaultsAndSettings::default() };
     let Ended { original, smallest, run, oracle, searched, made, limits, _lock } =
         search(runs, spec, 1.0 - KEPT, &goal, progress)?;
     let limits = Limits { deadline, ..limits };

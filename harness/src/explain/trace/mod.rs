@@ -20,10 +20,10 @@ use report::trace::{self, Trace};
 use sealed::events::{Observed, PACKETS};
 
 use self::panels::WithoutLast;
-use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::folder::FolderLock;
-use crate::campaign::pool::{ChildRun, Pool, Request};
-use crate::failure::Faults;
+use crate::executor::child_runs::ChildRuns;
+use crate::executor::folder::FolderLock;
+use crate::executor::pool::{ChildRun, Pool, Request};
+use crate::failure::FaultEffects;
 use crate::run::RunSpec;
 use crate::run::sealed_world::{self, Observation};
 use crate::scenario::triggered_at;
@@ -83,7 +83,7 @@ pub(crate) fn gather(
         }
         fs::rename(same.join(PACKETS), folder.join(PACKETS)).context("keep the packets")?;
         let without = replays.get(1).and_then(|replay| {
-            let outcome = replay.evidence_of_history(Faults::Optional);
+            let outcome = replay.evidence_of_history(FaultEffects::Optional);
             let (_, observed) = records(replay).ok()?;
             Some(WithoutLast { outcome: outcome.to_string(), observed })
         });

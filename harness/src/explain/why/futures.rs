@@ -15,10 +15,10 @@ use systems::seed::stream;
 
 use super::bisect::{Bounds, bisect};
 use super::{FOLDER, contrast};
-use crate::campaign::file_tree::empty_folder;
-use crate::campaign::pool::{ChildRun, Pool, Request};
+use crate::executor::file_tree::empty_folder;
+use crate::executor::pool::{ChildRun, Pool, Request};
+use crate::explain::oracle::{Oracle, OracleAnswer};
 use crate::explain::{Progress, trace};
-use crate::findings::oracle::{Answer, Oracle};
 use crate::run::RunSpec;
 use crate::run::sealed_world::{self, Observation};
 
@@ -122,9 +122,9 @@ impl Futures<'_> {
                 names = Some(all);
                 continue;
             };
-            if outcome == Answer::Passed {
+            if outcome == OracleAnswer::Passed {
                 good.push(contrast::traits(&observed, names, avoidable));
-            } else if outcome == Answer::Same {
+            } else if outcome == OracleAnswer::Same {
                 failing.push(contrast::traits(&observed, names, avoidable));
             }
         }
@@ -167,8 +167,8 @@ impl Futures<'_> {
                 return Ok(None);
             };
             let outcome = self.outcome(at, &run)?;
-            let is_valid = outcome == Answer::Passed;
-            if !is_valid && outcome != Answer::Same {
+            let is_valid = outcome == OracleAnswer::Passed;
+            if !is_valid && outcome != OracleAnswer::Same {
                 self.progress.note(&format!("{:>10}  a future: {outcome}", words::moment(at)));
             }
             outcomes.push(outcome);
@@ -191,7 +191,7 @@ impl Futures<'_> {
     }
 
     /// The outcome of a future. Fails if the future does not repeat the run up to its moment.
-    fn outcome(&self, at: u64, run: &ChildRun) -> anyhow::Result<Answer> {
+    fn outcome(&self, at: u64, run: &ChildRun) -> anyhow::Result<OracleAnswer> {
         let folder = run.judged_folder()?;
         let past = self.original.events.partition_point(|event| event.time < at);
         if !RecordedRun::read(folder)?.events.starts_with(&self.original.events[..past]) {
@@ -208,11 +208,12 @@ impl Futures<'_> {
 
 /// Whether the futures of a moment show that the failure could be avoided. None if
 /// they show neither that nor the opposite.
-fn avoidability(futures: &[Answer]) -> Option<bool> {
-    if futures.contains(&Answer::Passed) {
+fn avoidability(futures: &[OracleAnswer]) -> Option<bool> {
+    if futures.contains(&OracleAnswer::Passed) {
         return Some(true);
     }
-    let all_fail = !futures.is_empty() && futures.iter().all(|future| *future == Answer::Same);
+    let all_fail =
+        !futures.is_empty() && futures.iter().all(|future| *future == OracleAnswer::Same);
     all_fail.then_some(false)
 }
 
@@ -222,11 +223,11 @@ mod tests {
 
     #[test]
     fn only_a_valid_future_avoids_a_violation_and_only_the_same_violation_confirms_it() {
-        let same = || Answer::Same;
-        assert_eq!(avoidability(&[same(), Answer::Passed]), Some(true));
+        let same = || OracleAnswer::Same;
+        assert_eq!(avoidability(&[same(), OracleAnswer::Passed]), Some(true));
         assert_eq!(avoidability(&[same(), same()]), Some(false));
         assert_eq!(avoidability(&[]), None);
-        for other in [Answer::NotReached(String::new()), Answer::Other(String::new())] {
+        for other in [OracleAnswer::NotReached(String::new()), OracleAnswer::Other(String::new())] {
             assert_eq!(avoidability(&[same(), other]), None);
         }
     }

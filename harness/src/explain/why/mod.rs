@@ -39,12 +39,12 @@ use self::futures::Futures;
 use super::Progress;
 use super::rerun::{self, Rerun, RerunOptions};
 use super::trace::{self, Moment, NO_RETURN};
-use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::folder::FolderLock;
-use crate::campaign::pool::{Pool, Request};
-use crate::failure::{Faults, Signature};
-use crate::findings::groups;
-use crate::findings::oracle::Oracle;
+use crate::executor::child_runs::ChildRuns;
+use crate::executor::folder::FolderLock;
+use crate::executor::pool::{Pool, Request};
+use crate::explain::oracle::Oracle;
+use crate::failure::{FaultEffects, Signature};
+use crate::grouping;
 use crate::run::sealed_world::{self, repetition};
 use crate::usage::{BadUsage, duration, with_defaults};
 
@@ -128,7 +128,7 @@ pub(crate) fn why(
     let original = RecordedRun::read(&folder)?;
     let results = recorded_run::results(&folder)?;
     let accepted = rerun::accepted(&folder)?;
-    let Some(group) = groups::first_in(&folder, &accepted)? else {
+    let Some(group) = grouping::first_group(&folder, &accepted)? else {
         bail!(BadUsage(format!(
             "{} is not invalid: there is no violation to explain",
             folder.display()
@@ -143,7 +143,7 @@ pub(crate) fn why(
             .flat_map(Signature::and_milder)
             .collect(),
         accepted,
-        faults: Faults::Optional,
+        faults: FaultEffects::Optional,
     };
     repetition::warn_of_maker(&folder);
     let unchanged = rerun::unchanged(&folder)?;
@@ -207,7 +207,7 @@ fn run_to_explain(
     let folder = again.judged_folder()?.to_owned();
     progress.note(&format!(
         "with this adapter the run is {}",
-        again.evidence_of_history(Faults::Required)
+        again.evidence_of_history(FaultEffects::Required)
     ));
     Ok(Some(folder))
 }

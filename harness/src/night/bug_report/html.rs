@@ -6,7 +6,7 @@ use report::words;
 
 use super::clues::Excerpt;
 use super::{BugReport, ShownRun};
-use crate::campaign::page::{page, report_link};
+use crate::render::page::{page, report_link};
 
 /// Most frames of a stack on the first screen.
 const FRAMES_MAX: usize = 5;

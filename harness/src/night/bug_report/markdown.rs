@@ -4,7 +4,7 @@ use report::trace::{Contrast, LOSSES, Row};
 use report::words;
 
 use super::{BugReport, sketch};
-use crate::campaign::job_summary::JobSummary;
+use crate::render::markdown::JobSummary;
 
 /// Number of callers in a line.
 const CALLERS: usize = 3;

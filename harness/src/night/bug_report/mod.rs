@@ -22,10 +22,11 @@ use super::findings::Findings;
 use super::judge::Judge;
 use super::portable;
 use super::usual_lines::UsualLines;
-use crate::campaign::file_tree::{copy_file, entries};
+use crate::acceptance::EntrySignatures;
+use crate::executor::file_tree::{copy_file, entries};
+use crate::explain::kept_test::{self, KeptTest};
 use crate::failure::{Failure, START, Signature};
-use crate::findings::groups::{self, Named};
-use crate::findings::kept_test::{self, KeptTest};
+use crate::run::detection;
 use crate::run::prepare::subject::DEFAULT_SYSTEM;
 use crate::run::process::command_line;
 use crate::run::records::recorded_images;
@@ -137,7 +138,7 @@ pub(crate) fn export(from: &Path, to: &Path) -> anyhow::Result<()> {
 /// The test for the run in this folder, with the failures of all runs of the finding. A failure that has
 /// a page of its own needs an entry of its own.
 fn kept_test(folder: &Path, finding: &Finding, findings: &Findings) -> Option<Scenario> {
-    let mut named = Named::default();
+    let mut named = EntrySignatures::default();
     named.add(std::slice::from_ref(&finding.lead));
     for seen in finding.occurrences.iter() {
         let others = || {
@@ -180,7 +181,7 @@ impl ShownRun {
     ) -> Option<ShownRun> {
         let recorded = RecordedRun::read(folder).ok()?;
         let results = recorded_run::results(folder).ok()?;
-        let failure = groups::named_in(folder, &finding.lead.anywhere())?;
+        let failure = detection::find(folder, &finding.lead.anywhere())?;
         let mut scenario = kept_test(folder, finding, findings)?;
         scenario.about = finding.title();
         let clues = Clues::new(folder, &recorded, &failure, usual);

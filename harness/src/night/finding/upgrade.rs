@@ -3,12 +3,12 @@
 use std::path::Path;
 
 use super::Finding;
-use crate::campaign::evidence;
+use crate::acceptance::released;
 use crate::failure::Signature;
-use crate::findings::groups::{self, Group};
-use crate::findings::released;
+use crate::grouping::{self, FailureGroup};
 use crate::night::occurrences::Occurrence;
-use crate::run::failures;
+use crate::run::detection;
+use crate::run::detection::evidence;
 
 impl Finding {
     /// Gives a finding of an earlier release its signature, from its run below `root` if that is there.
@@ -30,7 +30,10 @@ impl Finding {
                     .any(|form| form.names(seen) || seen.is_of_data() && form.check == seen.check)
             })
         };
-        let own = groups::groups(failures::read(&run)).iter().map(Group::signatures).find(is_own);
+        let own = grouping::group_failures(detection::read(&run))
+            .iter()
+            .map(FailureGroup::signatures)
+            .find(is_own);
         self.lead = own.as_ref().unwrap_or(&forms).first().cloned().unwrap_or_default();
         self.needs = None;
         self.times = self.times.max(1);
@@ -47,7 +50,7 @@ impl Finding {
         }
         // Earlier releases could shrink a run to another failure.
         let shows_lead =
-            |run: &String| groups::named_in(&root.join(run), &self.lead.anywhere()).is_some();
+            |run: &String| detection::find(&root.join(run), &self.lead.anywhere()).is_some();
         if self.folder.iter().any(shows_lead) {
             self.shrunk.take_if(|shrunk| !shrunk.folder.iter().any(shows_lead));
         }

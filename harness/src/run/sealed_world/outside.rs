@@ -354,7 +354,7 @@ pub(crate) fn on_machine(places: &FixedPlaces, path: &Path) -> PathBuf {
 fn rename_paths(folder: &Path) -> anyhow::Result<()> {
     let absolute = format!("{}/", folder.display());
     let relative =
-        ["facts.json", "schedule.jsonl", recorded_run::NODE_CHECKS, run::failures::OF_NODES]
+        ["facts.json", "schedule.jsonl", recorded_run::NODE_CHECKS, run::detection::OF_NODES]
             .map(|name| (name, ""));
     for (name, outside) in relative.into_iter().chain([(sealed::OUTPUT, absolute.as_str())]) {
         let path = folder.join(name);

@@ -13,12 +13,12 @@ use serde::Deserialize;
 
 use super::BenchmarkSpec;
 use super::searches::{self, Wanted};
-use crate::campaign::evidence;
-use crate::campaign::pool::cores;
-use crate::failure::{Evidence, Needs, Signature};
+use crate::executor::pool::cores;
+use crate::failure::{Evidence, FaultsAndSettings, Signature};
 use crate::night::bug_report;
 use crate::night::finding::Finding;
 use crate::night::occurrences::Occurrence;
+use crate::run::detection::evidence;
 use crate::search::archive::StoredSearch;
 use crate::search::steering::HARSH_DISKS;
 use crate::usage::{BadUsage, unknown};
@@ -75,10 +75,11 @@ fn lists(list: &[Signature], seen: &Signature) -> bool {
 
 impl Bug {
     fn explains(&self, failure: &Signature, run: &Evidence) -> bool {
-        let needs = Needs { faults: self.faults.clone(), settings: self.settings.clone() };
+        let needs =
+            FaultsAndSettings { faults: self.faults.clone(), settings: self.settings.clone() };
         let had = run.had_before(std::slice::from_ref(failure));
         // Destroyed data can look like any bug.
-        let destroys = |run: &Needs| {
+        let destroys = |run: &FaultsAndSettings| {
             [
                 run.faults.contains(&FaultClass::DamagedFile),
                 run.faults.contains(&FaultClass::PowerLoss) && run.settings.contains(HARSH_DISKS),

@@ -29,10 +29,10 @@ use report::exit_code::{Exit, Tally};
 use self::observations::Observation;
 pub(super) use self::observations::record;
 use self::searches::Wanted;
-use crate::campaign::child_runs::ChildRuns;
+use crate::executor::child_runs::ChildRuns;
 
-use crate::campaign::jobs::{EndedJob, Job, Limits, execute};
-use crate::campaign::pool::cores;
+use crate::executor::jobs::{EndedJob, Job, JobLimits, execute};
+use crate::executor::pool::cores;
 use crate::usage::{BadUsage, check_bug, duration};
 
 /// Time limit of all repetitions.
@@ -224,7 +224,7 @@ fn repeat(spec: &BenchmarkSpec, measurements: &mut [Measurement<'_>]) -> anyhow:
         Ok(())
     };
     let deadline = Some(Instant::now() + REPEATING_MAX);
-    let limits = Limits { jobs: cores(), deadline, grace: None, reruns: 0 };
+    let limits = JobLimits { jobs: cores(), deadline, grace: None, reruns: 0 };
     execute(&runs, &root, Vec::new(), limits, more, done)?;
     if runs.is_stopped() {
         tally.stop();

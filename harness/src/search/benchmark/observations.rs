@@ -10,14 +10,14 @@ use anyhow::Context;
 use planted_bugs::benchmark::WOULD_ACT;
 use serde::{Deserialize, Serialize};
 
-use crate::night::trial::Trial;
+use crate::night::trial::GeneratedCase;
 
 const FILE: &str = "observed-bugs.jsonl";
 
 /// A run of a search with `--bug observe`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Observation {
-    pub(super) trial: Trial,
+    pub(super) trial: GeneratedCase,
     pub(super) seed: u64,
     /// The CPU time of the search at its end.
     pub(super) cpu_seconds: f64,
@@ -30,7 +30,7 @@ pub(super) struct Observation {
 pub(in crate::search) fn record(
     search: &Path,
     run: &Path,
-    trial: &Trial,
+    trial: &GeneratedCase,
     seed: u64,
     cpu: Duration,
     has_failed: bool,

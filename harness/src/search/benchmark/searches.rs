@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use platform::output;
 
 use super::BenchmarkSpec;
-use crate::campaign::folder::Nights;
+use crate::executor::folder::CampaignFolders;
 use crate::search::GROUP;
 use crate::search::archive::{StoredSearch, searches};
 
@@ -72,7 +72,7 @@ impl Wanted {
 
 /// The latest search below `out`, if that has used its budget.
 fn finished(out: &Path) -> anyhow::Result<StoredSearch> {
-    let nights = Nights::new(out, GROUP)?;
+    let nights = CampaignFolders::new(out, GROUP)?;
     let latest = searches(nights.dated()).next().filter(|search| !search.state.is_unfinished);
     latest.with_context(|| format!("a search has not finished; see {}", out.join("log").display()))
 }

@@ -11,7 +11,7 @@ use serde::Deserialize;
 
 use super::BenchmarkSpec;
 use super::searches::{self, Wanted};
-use crate::campaign::pool::cores;
+use crate::executor::pool::cores;
 use crate::search::archive::StoredSearch;
 use crate::usage::{BadUsage, unknown};
 

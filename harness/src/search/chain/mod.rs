@@ -34,7 +34,7 @@ use super::plan::Technique;
 use super::sites::{Cause, Opening, Site, Sites, Timing, Window};
 use super::space::Space;
 use super::switches::Chooser;
-use crate::night::trial::Trial;
+use crate::night::trial::GeneratedCase;
 use crate::run::prepare::resolved::ENDING_LEAD;
 use crate::run::spec::Ending;
 use crate::scenario::Step;
@@ -145,7 +145,7 @@ pub(super) struct Survey {
 /// The episodes of a chain, one after the other.
 struct Episodes<'a> {
     outline: &'a Outline<'a>,
-    trial: &'a Trial,
+    trial: &'a GeneratedCase,
     cluster: Cluster<'a>,
     /// The rest of the survey, the next one last.
     surveyed: Vec<Episode>,
@@ -215,7 +215,11 @@ impl Episodes<'_> {
 }
 
 /// Gives a trial the steps and the time limit of a chain.
-pub(super) fn draw(trial: &mut Trial, outline: &Outline<'_>, rng: &mut ChaCha8Rng) -> Chain {
+pub(super) fn draw(
+    trial: &mut GeneratedCase,
+    outline: &Outline<'_>,
+    rng: &mut ChaCha8Rng,
+) -> Chain {
     let Outline { space, purpose, mut length, length_max, .. } = *outline;
     let cluster = Cluster::new(outline, &trial.spec);
     let restart = RESTARTS.into_iter().find(|kind| outline.upgrades && cluster.has(kind));

@@ -16,8 +16,10 @@ fn store() -> Space {
     Space::new(&Subject::resolve("store", None, Path::new("results")).unwrap(), "").unwrap()
 }
 
-fn sealed() -> Trial {
-    Trial::new(RunSpec::default().world(World::Sealed).nodes(3).duration(Duration::from_secs(20)))
+fn sealed() -> GeneratedCase {
+    GeneratedCase::new(
+        RunSpec::default().world(World::Sealed).nodes(3).duration(Duration::from_secs(20)),
+    )
 }
 
 fn event(milliseconds: i64, node: u16, kind: Kind, name: &str) -> Event {
@@ -64,7 +66,7 @@ fn chain(
     space: &Space,
     sites: &Sites,
     purpose: Purpose<'_>,
-    trial: &mut Trial,
+    trial: &mut GeneratedCase,
     seed: u64,
 ) -> Chain {
     let usable = space.faults(trial.spec.world);
@@ -148,7 +150,7 @@ fn the_survey_has_one_fault_at_a_time_and_goes_on_in_the_next_chain() {
     let mut survey = Survey::default();
     let mut kinds = Vec::new();
     while !survey.is_complete {
-        let mut trial = Trial::new(sealed().spec.duration(Duration::from_secs(10)));
+        let mut trial = GeneratedCase::new(sealed().spec.duration(Duration::from_secs(10)));
         let next =
             chain(&space, &Sites::default(), Purpose::Survey(survey.episodes), &mut trial, 1);
         assert!(next.survey.unwrap() > survey);

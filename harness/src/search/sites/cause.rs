@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::night::trial::Trial;
+use crate::night::trial::GeneratedCase;
 use crate::run::combined;
 use crate::scenario::Step;
 use crate::search::chain::faults::OUTAGES;
@@ -124,7 +124,7 @@ impl Cause {
 
     pub(in crate::search) fn fits(
         &self,
-        trial: &Trial,
+        trial: &GeneratedCase,
         options: &BTreeMap<String, String>,
     ) -> bool {
         let has_part = |name: &str| combined::parts(&trial.spec.workload).any(|own| own == name);

@@ -9,7 +9,7 @@ use sealed::events::{self, Call, Event, Kind, Observed};
 
 use super::cause::{COMMANDS, SHORT};
 use super::{Cause, SITES_MAX, Site, Sites, Timing, key};
-use crate::night::trial::Trial;
+use crate::night::trial::GeneratedCase;
 use crate::run::combined;
 use crate::run::prepare::resolved::ENDING_LEAD;
 use crate::scenario::{BegunStep, Step};
@@ -47,7 +47,7 @@ const NO_DATA: [&str; 2] = ["__pycache__", "/mnt/run/assertions/"];
 
 /// A run whose events are learned.
 pub(in crate::search) struct Source<'a> {
-    pub(in crate::search) trial: &'a Trial,
+    pub(in crate::search) trial: &'a GeneratedCase,
     /// Its options that change the system, by their long names.
     pub(in crate::search) options: BTreeMap<String, String>,
     pub(in crate::search) begun: &'a [BegunStep],

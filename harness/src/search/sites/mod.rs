@@ -20,7 +20,7 @@ pub(super) use self::cause::{Cause, Timing};
 pub(super) use self::learning::Source;
 pub(super) use self::window::Window;
 use super::chain::Attempt;
-use crate::campaign::maps::join_maps;
+use crate::executor::maps::join_maps;
 
 /// Most sites. A program may write other words into every log line.
 const SITES_MAX: usize = 20_000;

@@ -4,9 +4,9 @@ use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
 use super::{FEW_NODES, Options, Space, TIME_LIMIT, applied};
-use crate::failure::Needs;
-use crate::findings::isolate::Baseline;
-use crate::night::trial::Trial;
+use crate::explain::isolate::Baseline;
+use crate::failure::FaultsAndSettings;
+use crate::night::trial::GeneratedCase;
 use crate::run::RunSpec;
 use crate::search::switches::{Chooser, Kind, Offer, Pairs, Switches};
 use crate::usage::BadUsage;
@@ -120,7 +120,7 @@ impl Space {
     }
 
     /// The trial with the fewest nodes, if the description allows that.
-    pub(in crate::search) fn with_fewest_nodes(&self, trial: Trial) -> Trial {
+    pub(in crate::search) fn with_fewest_nodes(&self, trial: GeneratedCase) -> GeneratedCase {
         let numbers = self.options.get("nodes").into_iter().flatten();
         let numbers = numbers.filter_map(|nodes| nodes.parse::<u16>().ok());
         // Most defects of replication need a majority that is not the whole cluster.
@@ -130,7 +130,7 @@ impl Space {
     }
 
     /// The trial with a larger cluster, in which a leader can have followers and no majority.
-    pub(in crate::search) fn with_most_nodes(&self, trial: Trial) -> Trial {
+    pub(in crate::search) fn with_most_nodes(&self, trial: GeneratedCase) -> GeneratedCase {
         let mut larger = trial.clone();
         larger.spec.nodes = self.added_nodes.unwrap_or(self.nodes_max());
         if self.allows(&larger) { larger } else { trial }
@@ -160,13 +160,17 @@ impl Space {
     }
 
     /// The trial with these options of an earlier run, as far as the description allows them.
-    pub(in crate::search) fn with_options(&self, mut trial: Trial, options: &Options) -> Trial {
+    pub(in crate::search) fn with_options(
+        &self,
+        mut trial: GeneratedCase,
+        options: &Options,
+    ) -> GeneratedCase {
         for (name, value) in options {
             let mut changed = trial.clone();
             if let Some(name) = name.strip_prefix(SETTING) {
                 let new = format!("{name}={value}");
                 let all = settings(&trial.spec)
-                    .map(|own| if Needs::name_of(own) == name { &new } else { own });
+                    .map(|own| if FaultsAndSettings::name_of(own) == name { &new } else { own });
                 changed.spec.settings = Some(Vec::from_iter(all).join(","));
             } else {
                 // A run resolves its setup.

@@ -24,7 +24,7 @@ use super::session::{Session, Success};
 use super::stray_files::ChangedFiles;
 use super::templates;
 use super::trial::Trial;
-use crate::campaign::controls::{Control, Observed};
+use crate::executor::controls::{Control, Observed};
 use crate::run::ChosenPlatform;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::process::stop::Stop;

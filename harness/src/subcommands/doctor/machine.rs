@@ -4,7 +4,7 @@ use nemesis::fault::FAULTS;
 use systems::Adapter;
 
 use super::checklist::Checklist;
-use crate::campaign::machine::{Lack, Machine};
+use crate::executor::machine::{Machine, MissingCapability};
 use crate::night::untested::Untested;
 use crate::run::prepare::fit::missing_fault;
 use crate::run::{RunSpec, World};
@@ -12,8 +12,9 @@ use crate::run::{RunSpec, World};
 /// The table of `doctor` without a system.
 pub(super) fn table() -> anyhow::Result<String> {
     let machine = Machine::probe(Some(&std::env::temp_dir()))?;
-    let sealed =
-        machine.without_sealed_world.map_or("yes".to_owned(), |Lack { reason, remedy }| {
+    let sealed = machine
+        .without_sealed_world
+        .map_or("yes".to_owned(), |MissingCapability { reason, remedy }| {
             format!("no   {reason}\n{:25}enable: {remedy}", "")
         });
     Ok(format!("{:20}{sealed}\n{}", "sealed world", platform::doctor(&machine.capabilities)))
@@ -33,7 +34,7 @@ pub(super) fn check(
     for kind in FAULTS.iter().filter(|kind| can_run && missing_fault(system, kind).is_none()) {
         untested.check_fault(&machine, spec, kind);
     }
-    for (Lack { reason, remedy }, names) in untested.by_lack(|_| true) {
+    for (MissingCapability { reason, remedy }, names) in untested.by_lack(|_| true) {
         let names = names.join(", ");
         checklist.note("machine", &format!("{reason}, so it cannot test {names}; hint: {remedy}"));
     }

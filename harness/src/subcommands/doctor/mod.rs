@@ -35,7 +35,7 @@ use workloads::checker::Verdict;
 
 use self::checklist::{Checklist, Failure, Halted};
 use self::trial::Trial;
-use crate::campaign::controls::{Control, Observed, RESULTS, SPECS};
+use crate::executor::controls::{Control, Observed, RESULTS, SPECS};
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::prepare::subject::{DEFAULT_SYSTEM, Subject};
 use crate::run::process::start;
@@ -128,7 +128,7 @@ pub(crate) fn run(args: &DoctorArgs) -> anyhow::Result<Tally> {
         }
         Err(unknown_system) => return Err(unknown_system.into()),
     };
-    crate::findings::accepted::documented(&description)?;
+    crate::acceptance::documented(&description)?;
     let workloads = words::counted(description.offered_workloads().len() as u64, "workload");
     checklist.pass("file", &format!("the system {} with {workloads}", description.name()));
     description.remarks().iter().for_each(|remark| checklist.note("file", remark));

@@ -8,7 +8,7 @@ use report::files;
 
 use super::controls;
 use super::trial::Trial;
-use crate::campaign::controls::{Observed, RESULTS};
+use crate::executor::controls::{Observed, RESULTS};
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::process::start;
 use crate::run::process::stop::Stop;

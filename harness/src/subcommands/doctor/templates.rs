@@ -15,7 +15,7 @@ use systems::own_load::{FIRST, PlacedCommand, is_check};
 
 use super::checklist::{Checklist, Failure, Halted, TAIL_LINES};
 use super::trial::Trial;
-use crate::campaign::controls::Observed;
+use crate::executor::controls::Observed;
 use crate::night::test_commands::{Work, is_driver};
 use crate::run::logs::node_logs;
 

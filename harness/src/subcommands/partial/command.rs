@@ -11,11 +11,11 @@ use systems::seed::stream;
 
 use super::measure::{Cell, Effect};
 use super::page;
-use crate::campaign::child_runs::ChildRuns;
-use crate::campaign::folder::{INDEX, Nights, now};
-use crate::campaign::jobs::{EndedJob, Job, Limits, execute};
-use crate::campaign::seeds::SEEDS;
-use crate::failure::Faults;
+use crate::executor::child_runs::ChildRuns;
+use crate::executor::folder::{CampaignFolders, INDEX, now};
+use crate::executor::jobs::{EndedJob, Job, JobLimits, execute};
+use crate::executor::seeds::SEEDS;
+use crate::failure::FaultEffects;
 use crate::run::RunSpec;
 use crate::run::prepare::fit::refusal;
 use crate::run::prepare::subject::Subject;
@@ -81,7 +81,7 @@ pub(crate) fn run(args: &PartialSpec) -> anyhow::Result<Tally> {
         }
     }
     let started = now();
-    let folder = Nights::new(&args.out, GROUP)?.create()?;
+    let folder = CampaignFolders::new(&args.out, GROUP)?.create()?;
     let seed = args.seed.unwrap_or_else(crate::run::random_seed);
     let version = crate::host::version();
     let mut table = Table { format: FORMAT, started, version, seed, cells: Vec::new() };
@@ -113,7 +113,7 @@ pub(crate) fn run(args: &PartialSpec) -> anyhow::Result<Tally> {
                 &runs,
                 &folder.path,
                 jobs.collect(),
-                Limits::ONE_AT_A_TIME,
+                JobLimits::ONE_AT_A_TIME,
                 Vec::new,
                 |ended| {
                     ended.record.announce();
@@ -167,7 +167,7 @@ fn effect(
 ) -> Result<Effect, String> {
     let Some(folder) = &run.folder else { return Err(run.summary.clone()) };
     // A partition under which no operation succeeds is a result here.
-    let outcome = child.evidence_of_history(Faults::Optional);
+    let outcome = child.evidence_of_history(FaultEffects::Optional);
     if matches!(outcome.exit(), Exit::Unknown | Exit::NotRecovered) {
         return Err(outcome.to_string());
     }

@@ -6,7 +6,7 @@ use report::exit_code::Exit;
 use super::command::{SCENARIOS, Table};
 use super::measure::Cell;
 
-use crate::campaign::page::{page, report_link};
+use crate::render::page::{page, report_link};
 
 /// Renders the page.
 pub(super) fn render(table: &Table) -> String {

@@ -10,7 +10,7 @@ use report::results::RunInfo;
 use serde::Deserialize;
 
 use super::query::Query;
-use crate::campaign::key_figures::KeyFigures;
+use crate::executor::key_figures::KeyFigures;
 use crate::run::records::find_runs::find_runs;
 use report::recorded_run;
 

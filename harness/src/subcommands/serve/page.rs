@@ -8,8 +8,8 @@ use workloads::plural::counted;
 
 use super::listing::{Ended, Listed, PAGE, choices};
 use super::query::Query;
-use crate::campaign::page::encode_path;
-use crate::campaign::page::sign;
+use crate::render::page::encode_path;
+use crate::render::page::sign;
 
 const OWN_STYLE: &str = include_str!("page.css");
 

@@ -129,7 +129,7 @@ fn show(root: &Path, path: &str) -> Response {
         },
         // Relative links of a page need the slash.
         Ok(Found::Folder(_)) if !path.is_empty() && !path.ends_with('/') => {
-            Redirect::to(&format!("/files/{}/", crate::campaign::page::encode_path(path)))
+            Redirect::to(&format!("/files/{}/", crate::render::page::encode_path(path)))
                 .into_response()
         }
         Ok(Found::Folder(names)) => match names.iter().find(|name| *name == "report.html") {

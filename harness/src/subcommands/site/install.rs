@@ -11,11 +11,11 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use report::files;
 
-use crate::campaign::file_tree::{
+use crate::executor::file_tree::{
     copy_file, create_folder, entries, files_below, is_below, remove_file, remove_folder,
     total_size,
 };
-use crate::campaign::folder::{INDEX, JUNIT, Night, RUNS};
+use crate::executor::folder::{CampaignFolder, INDEX, JUNIT, RUNS};
 use crate::usage::BadUsage;
 
 const MARKER: &str = ".breakwater-site";
@@ -141,7 +141,7 @@ fn exported_without_list(site: &Path) -> anyhow::Result<Files> {
             .into_iter()
             .filter(|night| is_page(&night.join(INDEX)))
         {
-            let night = Night { path };
+            let night = CampaignFolder { path };
             let is_exported = |file: &PathBuf| {
                 let below = file.strip_prefix(&night.path).unwrap_or(file);
                 below.starts_with(RUNS)

@@ -15,10 +15,10 @@ use report::exit_code::Tally;
 use report::{files, words};
 
 use self::page::Group;
-use crate::campaign::file_tree::{
+use crate::executor::file_tree::{
     copy_file, create_folder, files_below, groups, is_below, no_results, remove_folder,
 };
-use crate::campaign::folder::{FolderLock, Nights, RUNS};
+use crate::executor::folder::{CampaignFolders, FolderLock, RUNS};
 
 use crate::usage::{BadUsage, bytes};
 use crate::{search, suites};
@@ -111,8 +111,8 @@ fn export_pages(results: &Path, names: Vec<String>, site: &Path) -> anyhow::Resu
     let mut suites = Vec::new();
     let mut searches = Vec::new();
     for name in names {
-        let from = Nights::new(results, &name)?;
-        let to = Nights::new(site, &name)?;
+        let from = CampaignFolders::new(results, &name)?;
+        let to = CampaignFolders::new(site, &name)?;
         let nights = suites::archive::export(&from, &to)?;
         suites.push(Group { name: name.clone(), is_suite: true, nights });
         searches.push(Group {

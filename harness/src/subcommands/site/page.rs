@@ -4,9 +4,9 @@ use maud::{Markup, html};
 use report::html::verdict_class;
 use report::words;
 
-use crate::campaign::archive::ExportedNight;
-use crate::campaign::page::encode_path;
-use crate::campaign::page::{page, sign};
+use crate::executor::archive::ExportedNight;
+use crate::render::page::encode_path;
+use crate::render::page::{page, sign};
 use crate::suites::trends;
 
 /// Most failures of a night on the start page.

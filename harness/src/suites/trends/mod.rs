@@ -11,9 +11,9 @@ use systems::seed::stream;
 
 use self::charts::Point;
 use super::record::Record;
-use crate::campaign::page::page;
 use crate::comparison::case_figures::CaseFigures;
 use crate::comparison::series::Kind;
+use crate::render::page::page;
 
 /// Its name in the folder of a suite.
 pub(crate) const FILE: &str = "trends.html";

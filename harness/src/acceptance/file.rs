@@ -1,0 +1,201 @@
+//! The file of accepted findings.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use report::files;
+use serde::{Deserialize, Serialize};
+use toml::Spanned;
+use workloads::history::decode_text;
+
+use super::{Accepted, Entry};
+use crate::acceptance::released;
+use crate::usage::BadUsage;
+
+/// The file that is read if no other is named.
+const USUAL_FILE: &str = "accepted-findings.toml";
+const FORMAT: u32 = 1;
+/// The beginning of a new file.
+const HEAD: &str = "# Known defects that do not fail `hunt`, `suite` and `merge`. An entry accepts its failures in\n\
+    # the runs that had its faults and settings. Delete it once `confirm` no longer sees the defect.\nformat = 1\n";
+
+/// The option that names the file.
+#[derive(Debug, Clone, Default, Args, Serialize, Deserialize)]
+pub(crate) struct AcceptedFile {
+    /// File with the accepted findings [default: accepted-findings.toml, in the working directory or
+    /// else beside the description]
+    #[arg(long = "accepted", id = "accepted", value_name = "FILE")]
+    pub(crate) path: Option<PathBuf>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Stored<T> {
+    #[serde(skip_serializing)]
+    format: u32,
+    #[serde(default = "Vec::new")]
+    accepted: Vec<T>,
+}
+
+impl AcceptedFile {
+    pub(crate) fn path(&self) -> &Path {
+        self.path.as_deref().unwrap_or(USUAL_FILE.as_ref())
+    }
+
+    /// The file beside this description, if no file is named and the working directory has none.
+    pub(crate) fn or_beside(&self, description: Option<&Path>) -> AcceptedFile {
+        let beside = description.map(|path| path.with_file_name(USUAL_FILE));
+        AcceptedFile {
+            path: self
+                .path
+                .clone()
+                .or(beside.filter(|path| path.exists() && self.path().symlink_metadata().is_err())),
+        }
+    }
+
+    /// Reads the entries. Only the usual file may be missing.
+    pub(crate) fn read(&self) -> Result<Accepted, BadUsage> {
+        if self.path.is_none() && self.path().symlink_metadata().is_err() {
+            return Ok(Accepted::default());
+        }
+        self.parse(&self.text()?)
+    }
+
+    /// Appends an entry, or puts it in the place of the entry at the position `replaced`. The rest of
+    /// the file and all comments stay.
+    pub(crate) fn write(&self, entry: Entry, replaced: Option<usize>) -> anyhow::Result<()> {
+        entry.check().map_err(BadUsage)?;
+        let mut text = if self.path().exists() { self.text()? } else { HEAD.to_owned() };
+        let line_end = if text.contains("\r\n") { "\r\n" } else { "\n" };
+        let new = toml::to_string(&Stored { format: FORMAT, accepted: vec![entry] })?
+            .replace('\n', line_end);
+        let starts = Vec::from_iter(
+            self.stored::<Spanned<toml::Table>>(&text)?.iter().map(|entry| entry.span().start),
+        );
+        match replaced.filter(|position| *position < starts.len()) {
+            None => text += &format!("{line_end}{new}"),
+            Some(position) => {
+                let old = starts[position]..starts.get(position + 1).copied().unwrap_or(text.len());
+                let comments: String = text[old.clone()]
+                    .split_inclusive('\n')
+                    .filter(|line| line.trim_start().starts_with('#'))
+                    .collect();
+                text.replace_range(old, &format!("{new}{line_end}{comments}"));
+            }
+        }
+        self.parse(&text)?;
+        Ok(files::write_atomically(self.path(), text.as_bytes())?)
+    }
+
+    fn text(&self) -> Result<String, BadUsage> {
+        let failed = |reason: String| BadUsage(format!("read {}: {reason}", self.path().display()));
+        let bytes = std::fs::read(self.path()).map_err(|error| failed(error.to_string()))?;
+        // UTF-8 stays as it is, so that an added entry is the only change of the file.
+        match std::str::from_utf8(&bytes).ok().filter(|text| !text.contains('\0')) {
+            Some(text) => Ok(text.to_owned()),
+            None => decode_text(&bytes).map_err(|error| failed(error.to_string())),
+        }
+    }
+
+    fn refusal(&self, reason: &str) -> BadUsage {
+        BadUsage(format!("{}: {}", self.path().display(), reason.trim_end()))
+    }
+
+    fn stored<T: serde::de::DeserializeOwned>(&self, text: &str) -> Result<Vec<T>, BadUsage> {
+        let stored: Stored<T> =
+            toml::from_str(text).map_err(|error| self.refusal(&error.to_string()))?;
+        if stored.format != FORMAT {
+            return Err(self
+                .refusal(&format!("unknown format {}, this build reads {FORMAT}", stored.format)));
+        }
+        Ok(stored.accepted)
+    }
+
+    fn parse(&self, text: &str) -> Result<Accepted, BadUsage> {
+        let mut entries = Vec::new();
+        for (number, mut entry) in (1..).zip(self.stored::<Entry>(text)?) {
+            let refused = |reason: &str| self.refusal(&format!("entry {number}: {reason}"));
+            let scenario = entry.scenario.map(|scenario| scenario.checked(self.path().to_owned()));
+            entry.scenario = scenario.transpose().map_err(|error| BadUsage(error.to_string()))?;
+            if let Some((finding, scenario)) = entry.released.clone().zip(entry.scenario.clone()) {
+                if !entry.failures.is_empty() || !entry.needs().is_empty() {
+                    return Err(refused(
+                        "it has both the table `finding` and the fields that replace that table",
+                    ));
+                }
+                let finding = released::upgraded(finding, &scenario);
+                entry = Entry {
+                    released: entry.released,
+                    leave_out: entry.leave_out,
+                    ..Entry::new(entry.issue, finding, scenario)
+                };
+            }
+            entry.check().map_err(|reason| refused(&reason))?;
+            entries.push(entry);
+        }
+        Ok(Accepted { entries })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::failure::Evidence;
+
+    const WHOLE: &str = "check = 'linearizable', anomaly = 'not-linearizable'";
+    /// As release dbbe8669 wrote it.
+    const RELEASED: &str = "[[accepted]]\nissue = 'old'\n[accepted.finding]\ntitle = 'Crash'\nsystem = 'db'\n\
+        [accepted.finding.needs]\nfaults = ['restart']\nsettings = []\n# why\n[[accepted.finding.symptoms]]\n\
+        kind = 'crash: # logged: panic: page # is lost'\nanomalies = []\nquoted = true\n[accepted.scenario]\nformat = 1\n";
+
+    #[test]
+    fn an_old_entry_holds_is_called_wide_and_is_replaced_in_its_place() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = AcceptedFile { path: Some(folder.path().join("known.toml")) };
+        assert!(file.read().unwrap_err().0.contains("No such file"));
+        std::fs::write(
+            file.path(),
+            format!("\u{feff}# ours\nformat = 1\n{RELEASED}").replace('\n', "\r\n"),
+        )
+        .unwrap();
+        file.write(Entry::example(&["kill"], &[WHOLE]), None).unwrap();
+
+        let crash = "check = 'crash', message = 'panic: page # is lost', location = 'main.get'";
+        let accepted = file.read().unwrap();
+        assert_eq!(accepted.remaining(&Evidence::example(&["kill"], &[crash])), []);
+        assert!(accepted.entries[0].too_wide().unwrap().contains("accept old` narrows it"));
+
+        file.write(Entry::example(&["kill"], &[crash]), Some(0)).unwrap();
+        let entries = file.read().unwrap().entries;
+        assert_eq!(
+            Vec::from_iter(entries.iter().map(|entry| &entry.failures[0].check)),
+            ["crash", "linearizable"]
+        );
+        assert_eq!(entries[0].too_wide(), None);
+        let text = std::fs::read_to_string(file.path()).unwrap();
+        assert!(text.starts_with("\u{feff}# ours\r\n") && text.contains("# why\r\n"), "{text}");
+    }
+
+    #[test]
+    fn an_entry_for_a_whole_check_is_refused_also_if_it_was_written_by_hand() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = AcceptedFile { path: Some(folder.path().join(USUAL_FILE)) };
+        let refusal = "would cover every failure of the check linearizable";
+        assert!(
+            file.write(Entry::example(&[], &[WHOLE]), None)
+                .unwrap_err()
+                .to_string()
+                .contains(refusal)
+        );
+        assert!(!file.path().exists());
+
+        file.write(Entry::example(&["pause"], &[WHOLE]), None).unwrap();
+        let beside = AcceptedFile::default().or_beside(Some(&folder.path().join("db.toml")));
+        let text = std::fs::read_to_string(beside.path()).unwrap();
+        for (edited, error) in [("faults = []", refusal), ("fault = [\"outage\"]", "unknown field")]
+        {
+            std::fs::write(file.path(), text.replace("faults = [\"outage\"]", edited)).unwrap();
+            assert!(file.read().unwrap_err().0.contains(error));
+        }
+    }
+}

@@ -1,0 +1,519 @@
+//! Failures that do not fail a night: accepted findings of a team, and documented behaviour of a
+//! system. Whether an entry strikes a failure depends only on the entry and on the run.
+
+mod entry_signatures;
+mod file;
+mod leave_out;
+pub(crate) mod released;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use nemesis::FaultClass;
+use platform::output;
+use record::program;
+use report::words;
+use serde::{Deserialize, Serialize};
+use systems::Adapter;
+
+pub(crate) use self::entry_signatures::EntrySignatures;
+pub(crate) use self::file::AcceptedFile;
+pub(crate) use self::leave_out::LeftOut;
+use crate::failure::{ANY, CRASH, Evidence, FaultsAndSettings, RunConditions, Signature};
+use crate::run::RunSpec;
+use crate::run::process::command_line;
+use crate::scenario::{Identity, Rate, Scenario};
+use crate::usage::BadUsage;
+
+/// An `[[accepted]]` of a team's file, or a `[[documented]]` of a description.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub(crate) struct Entry {
+    /// The link to the team's issue, or to the manual of the system.
+    pub(crate) issue: String,
+    pub(crate) title: String,
+    pub(crate) system: String,
+    /// A run must have had all of these.
+    pub(crate) faults: BTreeSet<FaultClass>,
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) settings: BTreeSet<String>,
+    /// It holds only for runs with so many nodes or more.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) nodes_min: Option<u16>,
+    /// A search does not use these, and the entry holds only for runs with one of them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) leave_out: Vec<LeftOut>,
+    /// See [`Identity::idle_steps`].
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) idle_steps: BTreeSet<usize>,
+    pub(crate) failures: Vec<Signature>,
+    /// These are struck only in a run that has one of `failures`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) consequences: Vec<Signature>,
+    pub(crate) rate: Option<Rate>,
+    /// A run that is expected to fail.
+    pub(crate) scenario: Option<Scenario>,
+    /// Release dbbe8669 wrote this table in place of the fields above.
+    #[serde(skip_serializing, rename = "finding")]
+    pub(crate) released: Option<Identity>,
+    #[serde(skip)]
+    pub(crate) is_documented: bool,
+}
+
+/// The name by which results refer to an entry.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Label {
+    pub(crate) title: String,
+    pub(crate) issue: String,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Accepted {
+    pub(crate) entries: Vec<Entry>,
+}
+
+impl Entry {
+    /// The entry for a finding. If its trigger is not isolated, the entry asks for all that its run had.
+    pub(crate) fn new(issue: String, finding: Identity, scenario: Scenario) -> Entry {
+        let FaultsAndSettings { faults, mut settings } =
+            finding.needs.or(finding.had).unwrap_or_default();
+        settings.extend(finding.fixed_settings);
+        Entry {
+            issue,
+            title: finding.title,
+            system: finding.system,
+            faults,
+            settings,
+            idle_steps: finding.idle_steps,
+            failures: finding.failures,
+            consequences: finding.consequences,
+            rate: finding.rate,
+            scenario: Some(scenario),
+            ..Entry::default()
+        }
+    }
+
+    /// Its scenario with its finding; none if it has no scenario.
+    pub(crate) fn kept_test(&self) -> Option<Scenario> {
+        let mut scenario = self.scenario.clone()?;
+        scenario.finding = Some(Identity {
+            title: self.title.clone(),
+            system: self.system.clone(),
+            had: Some(self.needs()),
+            rate: self.rate,
+            idle_steps: self.idle_steps.clone(),
+            failures: self.failures.clone(),
+            consequences: self.consequences.clone(),
+            ..Identity::default()
+        });
+        Some(scenario)
+    }
+
+    pub(crate) fn needs(&self) -> FaultsAndSettings {
+        FaultsAndSettings { faults: self.faults.clone(), settings: self.settings.clone() }
+    }
+
+    pub(crate) fn label(&self) -> Label {
+        Label { title: self.title.clone(), issue: self.issue.clone() }
+    }
+
+    fn holds_for(&self, run: &RunConditions) -> bool {
+        self.system == run.system
+            && self.nodes_min.zip(run.nodes).is_none_or(|(least, nodes)| nodes >= least)
+            && (self.leave_out.is_empty() || self.leave_out.iter().any(|part| part.is_in(run)))
+    }
+
+    fn suppresses(&self, failure: &Signature, run: &Evidence) -> bool {
+        let lists = |list: &[Signature], seen: &Signature| list.iter().any(|own| own.covers(seen));
+        let has_occurred = || run.failures.iter().any(|seen| lists(&self.failures, seen));
+        let had = run.had_before(std::slice::from_ref(failure));
+        // Wrong data does not say its cause, and a stronger fault has its own ways to lose data.
+        let needs_same_class = failure.is_of_data()
+            && !failure.is_stale_read()
+            && !self.is_documented
+            && self.released.is_none();
+        self.holds_for(&run.conditions)
+            && had.meet(&self.needs())
+            && (!needs_same_class || self.faults.is_subset(&had.faults))
+            && (lists(&self.failures, failure)
+                || lists(&self.consequences, failure) && has_occurred())
+    }
+
+    /// The reason why it holds for no run of this system with these settings.
+    pub(crate) fn mismatch(
+        &self,
+        system: &str,
+        constant: &BTreeMap<String, String>,
+    ) -> Option<String> {
+        if self.system != system {
+            return Some(format!("it is for the system {}, and this is {system}", self.system));
+        }
+        let names =
+            |name: &str| self.settings.iter().any(|own| FaultsAndSettings::name_of(own) == name);
+        let mut named = constant
+            .iter()
+            .filter(|(name, _)| names(name))
+            .map(|(name, value)| format!("{name}={value}"));
+        named
+            .find(|setting| !self.settings.contains(setting))
+            .map(|setting| format!("these runs have {setting}"))
+    }
+
+    /// A sentence if it would strike failures of other defects.
+    pub(crate) fn too_wide(&self) -> Option<String> {
+        let is_silent = |failure: &&Signature| {
+            failure.check == CRASH && failure.message.is_none() && failure.location.is_none()
+        };
+        if let Some(ended) =
+            self.failures.iter().find(is_silent).and_then(|crash| crash.ended.as_ref())
+        {
+            return Some(format!(
+                "it is wide: it accepts every silent crash with {ended}; let the node print a stack trace"
+            ));
+        }
+        let whole = self.failures.iter().find(|failure| failure.is_whole_check());
+        if let Some(whole) = whole.filter(|_| self.released.is_none() && self.leave_out.is_empty())
+        {
+            return Some(format!(
+                "it is wide: in runs with {} it accepts “{whole}”, whatever the defect; `leave-out` avoids that",
+                self.needs()
+            ));
+        }
+        let is_wide = |failure: &Signature| {
+            failure.is_whole_check()
+                || [&failure.message, &failure.ended]
+                    .into_iter()
+                    .flatten()
+                    .any(|text| text.contains(ANY))
+        };
+        (self.released.is_some() && self.failures.iter().any(is_wide)).then(|| {
+            let link = command_line::quoted(self.issue.as_ref());
+            format!("this entry of an earlier release is too wide, and may hide other defects; `{} accept {link}` narrows it", program::command())
+        })
+    }
+
+    /// A sentence about the things that a search leaves out.
+    pub(crate) fn not_tested(&self) -> Option<String> {
+        let parts = Vec::from_iter(self.leave_out.iter().map(LeftOut::words));
+        let settings = Vec::from_iter(&self.settings);
+        let condition =
+            match self.is_documented && !settings.is_empty() && self.leaves_out_only_faults() {
+                true => format!(" with {}", words::list(&settings)),
+                false => String::new(),
+            };
+        (!parts.is_empty()).then(|| format!("no longer tested: {}{condition}", words::list(&parts)))
+    }
+
+    /// Whether runs for which it does not hold can keep all that it leaves out.
+    pub(crate) fn leaves_out_only_faults(&self) -> bool {
+        self.leave_out.iter().all(|part| matches!(part, LeftOut::Fault(_)))
+    }
+
+    /// Refuses an entry that would turn a check off in all runs, given that the failure needs these.
+    pub(crate) fn check_width(&self, needs: &FaultsAndSettings) -> Result<(), String> {
+        let whole = self.failures.iter().find(|failure| failure.is_whole_check());
+        match whole
+            .filter(|_| needs.is_empty() && self.leave_out.is_empty() && self.released.is_none())
+        {
+            None => Ok(()),
+            Some(failure) => Err(format!(
+                "it needs no fault and no setting, so it would cover every failure of the check {}\n\
+                 hint: leave its trigger out of the search, such as with --leave-out operation:cas",
+                output::one_line(&failure.check)
+            )),
+        }
+    }
+
+    fn check(&self) -> Result<(), String> {
+        let required = [
+            ("issue", self.issue.trim().is_empty()),
+            ("system", self.system.is_empty()),
+            ("failures", self.failures.is_empty()),
+        ];
+        if let Some((field, _)) = required.iter().find(|(_, is_missing)| *is_missing) {
+            return Err(format!("`{field}` is missing"));
+        }
+        if self
+            .failures
+            .iter()
+            .chain(&self.consequences)
+            .any(|failure| failure.check.is_empty() && failure.anomaly.is_none())
+        {
+            return Err("each failure needs a `check` or an `anomaly`".to_owned());
+        }
+        if let Some(setting) = self
+            .settings
+            .iter()
+            .find(|setting| !setting.contains('=') && !setting.starts_with("--"))
+        {
+            return Err(format!("the setting {setting:?} is not NAME=VALUE"));
+        }
+        let mut messages = self
+            .failures
+            .iter()
+            .chain(&self.consequences)
+            .filter_map(|failure| failure.message.as_ref());
+        if let Some(message) =
+            messages.find(|message| message.contains(|sign: char| sign.is_ascii_digit()))
+        {
+            return Err(format!(
+                "the message {message:?} matches no failure\nhint: write # for each number"
+            ));
+        }
+        if let Some(scenario) = &self.scenario {
+            RunSpec::with_steps_of(scenario).map(drop).map_err(|BadUsage(reason)| reason)?;
+        }
+        self.check_width(&self.needs())
+    }
+}
+
+impl Accepted {
+    /// The first entry that strikes this failure of a run.
+    pub(crate) fn entry_for(&self, failure: &Signature, run: &Evidence) -> Option<&Entry> {
+        let first = |failure: &Signature, run: &Evidence| {
+            self.entries.iter().find(|entry| entry.suppresses(failure, run))
+        };
+        if failure.follows_exit() {
+            let mut exits =
+                run.failures.iter().filter(|it| it.check == CRASH && it.ended == failure.ended);
+            return exits.try_fold(None, |_, exit| first(exit, run).map(Some))?;
+        }
+        first(failure, run).or_else(|| {
+            // Earlier stale reads that are accepted themselves need not be the beginning of this failure.
+            let stale_read = failure.as_stale_read().filter(|stale| first(stale, run).is_some())?;
+            let mut later = run.clone();
+            later.early.retain(|early| early.failure != stale_read);
+            first(failure, &later)
+        })
+    }
+
+    /// The failures of a run that no entry strikes.
+    pub(crate) fn remaining(&self, run: &Evidence) -> Vec<Signature> {
+        run.failures
+            .iter()
+            .filter(|failure| self.entry_for(failure, run).is_none())
+            .cloned()
+            .collect()
+    }
+
+    /// The strongest class of fault of each entry that a team has for this system.
+    pub(crate) fn triggers(&self, system: &str) -> BTreeSet<FaultClass> {
+        let own = self
+            .entries
+            .iter()
+            .filter(|it| it.system == system && !it.is_documented && it.leave_out.is_empty());
+        own.filter_map(|entry| entry.faults.last().copied()).collect()
+    }
+
+    /// Whether an entry accepts a crash of this system.
+    pub(crate) fn has_crash_of(&self, system: &str) -> bool {
+        let own = self.entries.iter().filter(|entry| entry.system == system);
+        let mut failures = own.flat_map(|entry| entry.failures.iter().chain(&entry.consequences));
+        failures.any(|failure| failure.check == crate::failure::CRASH)
+    }
+
+    /// Adds the documented behaviour of a system.
+    pub(crate) fn and_documented(mut self, description: &Adapter) -> Result<Accepted, BadUsage> {
+        self.entries.extend(documented(description)?);
+        Ok(self)
+    }
+}
+
+/// Each `[[documented]]` of a description.
+pub(crate) fn documented(description: &Adapter) -> Result<Vec<Entry>, BadUsage> {
+    let read = |table: &toml::Table| {
+        let entry: Entry =
+            table.clone().try_into().map_err(|error: toml::de::Error| error.to_string())?;
+        if !entry.system.is_empty() || entry.scenario.is_some() || entry.released.is_some() {
+            return Err("it cannot have `system`, `scenario` or `finding`".to_owned());
+        }
+        let is_declared = |setting: &&String| {
+            setting.starts_with("--")
+                || systems::Settings::parse(setting, description.settings()).is_ok()
+        };
+        if let Some(setting) = entry.settings.iter().find(|setting| !is_declared(setting)) {
+            return Err(format!("the description has no setting {setting}"));
+        }
+        let entry = Entry {
+            system: description.name().to_owned(),
+            title: format!("Documented: {}", entry.title),
+            is_documented: true,
+            ..entry
+        };
+        entry.check().map(|()| entry)
+    };
+    let numbered = (1..).zip(description.documented());
+    numbered
+        .map(|(number, table)| {
+            read(table).map_err(|reason| {
+                BadUsage(format!(
+                    "{}: [[documented]] {number}: {}",
+                    description.name(),
+                    reason.trim_end()
+                ))
+            })
+        })
+        .collect()
+}
+
+/// Such as `Stale read on n2 during a partition (https://...)`.
+impl fmt::Display for Label {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&output::one_line(&format!("{} ({})", self.title, self.issue)))
+    }
+}
+
+#[cfg(test)]
+impl Entry {
+    /// An entry for the runs of [`Evidence::example`].
+    pub(crate) fn example(needs: &[&str], failures: &[&str]) -> Entry {
+        let Evidence { conditions, failures, .. } = Evidence::example(needs, failures);
+        let finding = Identity {
+            system: conditions.system,
+            needs: Some(conditions.had),
+            failures,
+            ..Identity::default()
+        };
+        Entry::new(
+            "https://example.org/7".to_owned(),
+            finding,
+            RunSpec::default().to_scenario(String::new()),
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fault_excuses_no_failure_that_came_before_it() {
+        let stale = "check = 'linearizable', anomaly = 'stale-read'";
+        let accepted = Accepted { entries: vec![Entry::example(&["pause"], &[stale])] };
+        let mut run = Evidence::example(&["pause"], &[stale]);
+        assert_eq!(accepted.remaining(&run), []);
+        run.early.push(crate::failure::EarlyFailure {
+            failure: run.failures[0].clone(),
+            faults: BTreeSet::new(),
+        });
+        assert_eq!(accepted.remaining(&run), run.failures);
+    }
+
+    #[test]
+    fn a_loss_counts_from_the_first_stale_read_unless_that_is_accepted() {
+        let stale = "check = 'linearizable', anomaly = 'stale-read'";
+        let loss = "check = 'linearizable', anomaly = 'not-linearizable'";
+        let mut run = Evidence::example(&["pause", "kill"], &[loss]);
+        run.early.push(crate::failure::EarlyFailure {
+            failure: Signature::example(stale),
+            faults: [FaultClass::Outage].into(),
+        });
+        let mut accepted = Accepted { entries: vec![Entry::example(&["kill"], &[loss, stale])] };
+        assert_eq!(accepted.remaining(&run), run.failures);
+        accepted.entries.push(Entry::example(&["pause"], &[stale]));
+        assert_eq!(accepted.remaining(&run), []);
+    }
+
+    const PANIC: &str = "check = 'crash', message = 'a'";
+    const DOWN: &str = "check = 'recovery', asked = 'status'";
+
+    #[test]
+    fn an_entry_strikes_its_failures_in_runs_with_its_faults_and_settings() {
+        let mut entry = Entry::example(&["kill", "sync=off"], &[PANIC]);
+        entry.consequences.push(Signature::example(DOWN));
+        let accepted = Accepted { entries: vec![entry] };
+        let left = |had, failures| accepted.remaining(&Evidence::example(had, failures)).len();
+        assert_eq!(left(&["power-loss", "sync=off"], &[PANIC, DOWN]), 0);
+        assert_eq!(left(&["kill", "sync=off"], &[PANIC, "anomaly = 'G1a'"]), 1);
+        assert_eq!(left(&["kill", "sync=off"], &[DOWN]), 1);
+        assert_eq!(left(&["pause", "sync=off"], &[PANIC]), 1);
+        assert_eq!(left(&["kill", "sync=on"], &[PANIC]), 1);
+    }
+
+    #[test]
+    fn a_failure_without_the_trigger_that_is_left_out_is_another_defect() {
+        let leave_out = vec!["operation:cas".parse().unwrap()];
+        let accepted =
+            Accepted { entries: vec![Entry { leave_out, ..Entry::example(&[], &[PANIC]) }] };
+        let mut run = Evidence::example(&[], &[PANIC]);
+        assert_eq!(accepted.remaining(&run), run.failures);
+        run.conditions.operations.insert("cas".to_owned());
+        assert_eq!(accepted.remaining(&run), []);
+    }
+
+    #[test]
+    fn a_loss_is_struck_only_with_the_class_of_its_trigger() {
+        const LOST: &str = "anomaly = 'lost-element'";
+        const VANISHED: &str = "anomaly = 'vanished-write'";
+        let is_struck = |entry: &str, fault: &str, seen: &str| {
+            let accepted = Accepted { entries: vec![Entry::example(&["partition"], &[entry])] };
+            accepted.remaining(&Evidence::example(&[fault], &[seen])).is_empty()
+        };
+        assert!(is_struck(LOST, "pause", LOST) && !is_struck(LOST, "power-loss", LOST));
+        assert!(is_struck(LOST, "pause", VANISHED) && !is_struck(VANISHED, "pause", LOST));
+    }
+
+    #[test]
+    fn an_exit_excuses_its_own_failed_recovery_and_no_hang_beside_it() {
+        let exit = "check = 'crash', message = 'bad record', ended = 'SIGABRT'";
+        let down = "check = 'recovery', asked = 'status', ended = 'SIGABRT'";
+        let hang = "check = 'recovery', asked = 'status', message = ''";
+        let accepted = Accepted { entries: vec![Entry::example(&[], &[exit])] };
+        assert_eq!(
+            accepted.remaining(&Evidence::example(&[], &[exit, down, hang])),
+            [Signature::example(hang)]
+        );
+    }
+
+    #[test]
+    fn entries_of_earlier_releases_still_name_their_recoveries() {
+        let names = |fields: &str, asked: &str, answer: &str| {
+            let seen =
+                crate::failure::Failure::unrecovered(None, asked, Some(answer), String::new());
+            Signature::example(&format!("check = 'recovery', asked = '{asked}'{fields}"))
+                .names(&seen.signature)
+        };
+        assert!(names("", "status", "corrupt") && !names(", message = ''", "status", "corrupt"));
+        assert!(names(
+            ", message = 'no answer in time'",
+            "write",
+            "the client program is still starting"
+        ));
+        assert!(!names(", message = 'no answer in time'", "write", "read-only"));
+    }
+
+    #[test]
+    fn a_disk_fault_excuses_only_a_nats_server_that_says_it_has_stopped() {
+        let nats = systems::description("nats").unwrap();
+        let accepted = Accepted::default().and_documented(&nats).unwrap();
+        let left = |fault: &str, answers: &[&str]| {
+            let failure = |answer: &&str| {
+                crate::failure::Failure::unrecovered(None, "status", Some(answer), String::new())
+            };
+            let mut run = Evidence::example(&[fault], &[]);
+            run.conditions.system = "nats".to_owned();
+            run.failures.extend(answers.iter().map(failure).map(|failure| failure.signature));
+            accepted.remaining(&run).len()
+        };
+        let disabled = "JetStream not enabled (10076)";
+        let behind = "JetStream is not current with the meta leader";
+        assert_eq!(left("disk-full", &[disabled, behind]), 0);
+        assert_eq!(left("disk-full", &[behind]), 1);
+        assert_eq!(left("disk-error", &[behind]), 1);
+        assert_eq!(left("kill", &[disabled]), 1);
+    }
+
+    #[test]
+    fn documented_behaviour_holds_only_without_the_stronger_setting() {
+        for description in
+            systems::SYSTEMS.iter().filter_map(|system| systems::description(system.name))
+        {
+            documented(&description).unwrap();
+        }
+        let entry = documented(&systems::description("nats").unwrap()).unwrap().remove(0);
+        let mismatch =
+            |value: &str| entry.mismatch("nats", &[("sync".to_owned(), value.to_owned())].into());
+        assert_eq!(mismatch("default"), None);
+        assert_eq!(mismatch("always").unwrap(), "these runs have sync=always");
+    }
+}

@@ -1,0 +1,287 @@
+//! The folders of nights: `<out>/<suite or hunt>/<date>/`.
+//!
+//! Users keep copies and notes among them. So only a folder with a date as its name counts as one
+//! that may be continued or removed, and only files with known names are removed from it.
+
+use std::cmp::Reverse;
+use std::fs::{self, File, TryLockError};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use report::files;
+use serde::{Deserialize, Serialize};
+
+use super::file_tree::{create_folder, entries, remove_file, remove_folder};
+use crate::run::records::run_folder::CREATED;
+use crate::run::sealed_world::kept_files;
+use crate::usage::BadUsage;
+
+/// The folder with a folder for each run, in that of a night.
+pub(crate) const RUNS: &str = "runs";
+pub(crate) const INDEX: &str = "index.html";
+pub(crate) const SUMMARY: &str = "summary.md";
+pub(crate) const JUNIT: &str = "junit.xml";
+
+/// The files that any night may have.
+const COMMON_FILES: [&str; 6] =
+    [CREATED, INDEX, JUNIT, SUMMARY, super::shards::MERGED, super::shards::SHARD];
+/// Most names that are tried for a new folder.
+const ATTEMPTS_MAX: u16 = 100;
+
+/// The current time, as records have it.
+pub(crate) fn now() -> String {
+    jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
+}
+
+#[derive(Serialize, Deserialize)]
+struct Created {
+    /// UTC, RFC 3339.
+    time: String,
+}
+
+/// The parts of a name such as `2026-11-22.2`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct DatedName {
+    date: jiff::civil::Date,
+    number: u16,
+}
+
+impl DatedName {
+    /// None for a name that Breakwater does not give.
+    fn parse(name: &str) -> Option<DatedName> {
+        let (date, number) = name.split_once('.').unwrap_or((name, "1"));
+        let dated = DatedName { date: date.parse().ok()?, number: number.parse().ok()? };
+        (dated.text() == name).then_some(dated)
+    }
+
+    fn text(self) -> String {
+        match self.number {
+            1 => self.date.to_string(),
+            number => format!("{}.{number}", self.date),
+        }
+    }
+}
+
+/// The place of a night among others; a later one is greater.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct CreationOrder {
+    /// The recorded time. Earlier versions recorded none, and their nights have only a date.
+    time: Option<String>,
+    name: Option<DatedName>,
+}
+
+/// All nights of one suite, or all searches.
+#[derive(Debug, Clone)]
+pub(crate) struct CampaignFolders {
+    root: PathBuf,
+}
+
+/// The folder of one night.
+#[derive(Debug, Clone)]
+pub(crate) struct CampaignFolder {
+    pub(crate) path: PathBuf,
+}
+
+impl CampaignFolders {
+    pub(crate) fn new(out: &Path, group: &str) -> anyhow::Result<CampaignFolders> {
+        let root = out.join(group);
+        let root =
+            std::path::absolute(&root).with_context(|| format!("find {}", root.display()))?;
+        Ok(CampaignFolders { root })
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.root
+    }
+
+    /// The name of the suite, or `hunt`, unless the user has renamed the folder.
+    pub(crate) fn group(&self) -> &str {
+        self.root.file_name().and_then(|name| name.to_str()).unwrap_or_default()
+    }
+
+    /// All folders, newest first.
+    pub(crate) fn all(&self) -> Vec<CampaignFolder> {
+        let folders = entries(&self.root, fs::FileType::is_dir).unwrap_or_default();
+        let mut nights: Vec<CampaignFolder> =
+            folders.into_iter().map(|path| CampaignFolder { path }).collect();
+        nights.sort_by_cached_key(|night| Reverse(night.age()));
+        nights
+    }
+
+    /// Those that the user has not named, newest first.
+    pub(crate) fn dated(&self) -> impl Iterator<Item = CampaignFolder> + use<> {
+        self.all().into_iter().filter(CampaignFolder::is_dated)
+    }
+
+    pub(crate) fn night(&self, name: &str) -> CampaignFolder {
+        CampaignFolder { path: self.root.join(name) }
+    }
+
+    /// Creates the folder of a night that begins now.
+    pub(crate) fn create(&self) -> anyhow::Result<CampaignFolder> {
+        self.create_at(now())
+    }
+
+    fn create_at(&self, time: String) -> anyhow::Result<CampaignFolder> {
+        let date: jiff::civil::Date = time[..10].parse()?;
+        create_folder(&self.root)?;
+        // A number that `prune` has freed is not used again, or the new folder would look old.
+        let names = self.all().into_iter().filter_map(|night| DatedName::parse(night.name()));
+        let last = names.filter(|name| name.date == date).map(|name| name.number).max();
+        for attempt in 1..=ATTEMPTS_MAX {
+            let number = last.unwrap_or(0).saturating_add(attempt);
+            let night = self.night(&DatedName { date, number }.text());
+            match fs::create_dir(&night.path) {
+                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => continue,
+                created => created.with_context(|| format!("create {}", night.path.display()))?,
+            }
+            files::write_json(&night.path.join(CREATED), &Created { time })?;
+            return Ok(night);
+        }
+        anyhow::bail!("create a folder in {}: all names for {date} are taken", self.root.display())
+    }
+}
+
+impl CampaignFolder {
+    pub(crate) fn name(&self) -> &str {
+        self.path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
+    }
+
+    /// Whether it has a name that Breakwater gives, unlike a copy that the user keeps.
+    pub(crate) fn is_dated(&self) -> bool {
+        DatedName::parse(self.name()).is_some()
+    }
+
+    pub(crate) fn age(&self) -> CreationOrder {
+        let name = DatedName::parse(self.name());
+        let text = fs::read(self.path.join(CREATED)).unwrap_or_default();
+        let recorded = serde_json::from_slice(&text).ok().map(|Created { time }| time);
+        CreationOrder { time: recorded.or(name.map(|name| name.date.to_string())), name }
+    }
+
+    /// Removes its runs, the files of any night, and those for which `is_own` holds, given their
+    /// paths below the folder. Returns whether nothing else was there, so that the folder is gone.
+    pub(crate) fn remove(&self, is_own: impl Fn(&Path) -> bool) -> anyhow::Result<bool> {
+        remove_folder(&self.path.join(RUNS))?;
+        remove_folder(&self.path.join(kept_files::POOL))?;
+        let mut folders = entries(&self.path, fs::FileType::is_dir)?;
+        folders.push(self.path.clone());
+        for folder in folders {
+            let mut has_removed = false;
+            for file in entries(&folder, fs::FileType::is_file)? {
+                let below = file.strip_prefix(&self.path)?;
+                if COMMON_FILES.iter().any(|name| below == Path::new(name)) || is_own(below) {
+                    remove_file(&file)?;
+                    has_removed = true;
+                }
+            }
+            if has_removed {
+                // It stays if the user has files in it.
+                let _ = fs::remove_dir(folder);
+            }
+        }
+        Ok(!self.path.exists())
+    }
+}
+
+/// Keeps other processes of Breakwater out of a folder of results, until it is dropped.
+#[derive(Debug)]
+#[must_use]
+pub(crate) struct FolderLock {
+    _folder: File,
+}
+
+impl FolderLock {
+    /// Locks a folder that exists.
+    ///
+    /// # Errors
+    /// Fails as bad usage if another process works in it.
+    pub(crate) fn take(folder: &Path) -> Result<FolderLock, BadUsage> {
+        let shown = folder.display();
+        let opened =
+            File::open(folder).map_err(|error| BadUsage(format!("open {shown}: {error}")))?;
+        match opened.try_lock() {
+            Err(TryLockError::WouldBlock) => {
+                Err(BadUsage(format!("another process is running in {shown}")))
+            }
+            // Some shared file systems have no locks.
+            Ok(()) | Err(TryLockError::Error(_)) => Ok(FolderLock { _folder: opened }),
+        }
+    }
+
+    /// Creates the folder if it is missing, and locks it.
+    pub(crate) fn create(folder: &Path) -> anyhow::Result<FolderLock> {
+        create_folder(folder)?;
+        Ok(FolderLock::take(folder)?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn names(nights: impl IntoIterator<Item = CampaignFolder>) -> Vec<String> {
+        nights.into_iter().map(|night| night.name().to_owned()).collect()
+    }
+
+    #[test]
+    fn nights_are_ordered_by_their_recorded_times() {
+        let out = tempfile::tempdir().unwrap();
+        let nights = CampaignFolders::new(out.path(), "hunt").unwrap();
+        assert!(nights.all().is_empty());
+        for time in ["2026-11-22T20:00:00Z", "2026-11-22T02:00:00Z", "2026-11-23T02:00:00Z"] {
+            nights.create_at(time.to_owned()).unwrap();
+        }
+        for other in
+            ["2026-11-21", "2026-11-21.10", "2026-11-21.9", "keep", "2026-11-30-keep", "20261130"]
+        {
+            fs::create_dir(nights.night(other).path).unwrap();
+        }
+        let dated = [
+            "2026-11-23",
+            "2026-11-22",
+            "2026-11-22.2",
+            "2026-11-21.10",
+            "2026-11-21.9",
+            "2026-11-21",
+        ];
+        assert_eq!(names(nights.dated()), dated);
+        assert_eq!(nights.all().len(), 9);
+    }
+
+    #[test]
+    fn a_new_folder_has_a_new_number_also_after_older_ones_were_removed() {
+        let out = tempfile::tempdir().unwrap();
+        fs::create_dir_all(out.path().join("hunt/2026-11-22.9")).unwrap();
+        let nights = CampaignFolders::new(out.path(), "hunt").unwrap();
+        assert_eq!(nights.create_at("2026-11-22T02".to_owned()).unwrap().name(), "2026-11-22.10");
+    }
+
+    #[test]
+    fn the_files_of_the_user_outlast_their_night() {
+        let out = tempfile::tempdir().unwrap();
+        let night = CampaignFolders::new(out.path(), "hunt").unwrap().create().unwrap();
+        let remove = |files: &[&str]| {
+            for file in files.iter().map(|file| night.path.join(file)) {
+                fs::create_dir_all(file.parent().unwrap()).unwrap();
+                fs::write(file, "").unwrap();
+            }
+            night.remove(|file| file == Path::new("findings/1.md")).unwrap()
+        };
+        assert!(remove(&["runs/1/log", "index.html", "findings/1.md"]));
+        assert!(!remove(&["runs/1/log", "findings/1.md", "findings/notes.md", "mine/index.html"]));
+        let left = super::super::file_tree::files_below(&night.path, 9).unwrap();
+        assert_eq!(
+            left,
+            ["findings/notes.md", "mine/index.html"].map(|file| night.path.join(file))
+        );
+    }
+
+    #[test]
+    fn a_folder_has_one_lock_at_a_time() {
+        let folder = tempfile::tempdir().unwrap();
+        let _first = FolderLock::take(folder.path()).unwrap();
+        assert!(FolderLock::take(folder.path()).unwrap_err().0.starts_with("another process"));
+    }
+}

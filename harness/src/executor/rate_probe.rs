@@ -1,0 +1,133 @@
+//! Chooses the rate of a run on a user's system: a short run without faults offers more operations
+//! than the default rate, and shows how many the system and its clients serve on this machine.
+
+use std::time::Duration;
+
+use platform::output;
+use record::refusal;
+use report::exit_code::Exit;
+use report::recorded_run::RecordedRun;
+use workloads::history::{Event, EventKind};
+
+use super::child_runs::ChildRuns;
+use super::pool::{Pool, Request};
+use crate::executor::file_tree::remove_folder;
+use crate::run::RunSpec;
+use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::spec::SpareClients;
+
+/// The length of the probe, and the time at its start in which clients are still connecting.
+const LENGTH: Duration = Duration::from_secs(2);
+const WARM_UP: Duration = Duration::from_millis(500);
+/// The rates that can be chosen. The steps are coarse, so that most runs on one machine get the same rate.
+const RATES: [f64; 10] = [1.0, 2.0, 5.0, 10.0, 15.0, 25.0, 50.0, 100.0, 150.0, 250.0];
+/// A real run uses a quarter of the capacity, because faults add work: nodes catch up, and client
+/// programs restart. A simulation does not share a processor with anything, so half is enough.
+const HEADROOM_REAL: f64 = 4.0;
+const HEADROOM_SIMULATED: f64 = 2.0;
+/// Up to this rate a run uses half of the capacity, because faults need operations to meet.
+const LOW_RATE: f64 = 25.0;
+/// The rate if the probe has measured nothing. The run itself then reports what is wrong.
+const FALLBACK_RATE: f64 = 10.0;
+/// The options that the probe takes from the run: the system, its clients, and its guarantees.
+const SHARED_OPTIONS: [&str; 23] = [
+    "system",
+    "adapter",
+    "settings",
+    "programs",
+    "search-path",
+    "nodes",
+    "world",
+    "platform",
+    "fabric",
+    "storage",
+    "fsync",
+    "shards",
+    "snapshot-entries",
+    "setup",
+    "workload",
+    "concurrency",
+    "keys",
+    "without-operations",
+    "operation-timeout",
+    "read-mode",
+    "judge-as",
+    "property",
+    "settle",
+];
+
+/// Makes the probe, prints the chosen rate and returns it. None if the user stopped the probe. Must be
+/// called while the process has one thread.
+pub(crate) fn choose_rate(run: &ResolvedRun) -> anyhow::Result<Option<f64>> {
+    let headroom = if run.spec.is_sealed() { HEADROOM_SIMULATED } else { HEADROOM_REAL };
+    let offered = RunSpec::default().rate * headroom;
+    // Without spare clients, an overloaded system has no more open operations than there are clients.
+    let mut spec = RunSpec::default().faults("none").spares(SpareClients::None).rate_probe(true);
+    spec = spec.rate(offered).duration(LENGTH).seed(run.seed).recovery_limit(LENGTH);
+    for (name, value) in SHARED_OPTIONS.iter().filter_map(|it| Some((it, run.spec.text(it)?))) {
+        spec.set_from_text(name, &value)?;
+    }
+    let out = run.spec.out.join(format!("rate-probe-{}", crate::run::random_seed()));
+    let runs = ChildRuns::prepare()?;
+    let Some(probe) = Pool::new(&runs, 1).one((), Request::new(spec, &out))? else {
+        remove_folder(&out)?;
+        return Ok(None);
+    };
+    let recorded = probe.folder.as_deref().and_then(|folder| RecordedRun::read(folder).ok());
+    // Each workload of a combined run has the whole rate.
+    let served = recorded.map_or(0.0, |it| served_per_second(&it.events)) / run.parts.len() as f64;
+    let rate = rate_for(served, offered, headroom);
+    let violation = probe.results.iter().flat_map(|results| &results.checks).find(|check| {
+        probe.exit == Exit::Invalid
+            && check.verdict == workloads::checker::Verdict::Invalid
+            && !crate::failure::is_limit(&check.name)
+    });
+    match violation.zip(probe.folder.as_ref()) {
+        Some((check, folder)) => output::note(&format!(
+            "warning: the check `{}` failed in the probe for the rate, which had no faults; see {}",
+            check.name,
+            folder.join("report.html").display()
+        )),
+        None => probe.remove(),
+    }
+    if !run.is_silent() {
+        output::note(&format!(
+            "rate {rate} operations per second: a probe of {LENGTH:?} served {served:.0} of \
+             {offered} per second; --rate sets another"
+        ));
+    }
+    Ok(Some(rate))
+}
+
+fn served_per_second(events: &[Event]) -> f64 {
+    let is_served = |event: &&Event| {
+        event.kind == EventKind::Ok || event.error.as_deref().is_some_and(refusal::is_correct)
+    };
+    let is_measured =
+        |event: &&Event| (WARM_UP..LENGTH).contains(&Duration::from_nanos(event.time));
+    let served = events.iter().filter(is_served).filter(is_measured).count();
+    served as f64 / (LENGTH - WARM_UP).as_secs_f64()
+}
+
+/// The rate for a system that has `served` so many of the `offered` operations per second.
+fn rate_for(served: f64, offered: f64, headroom: f64) -> f64 {
+    if served == 0.0 {
+        return FALLBACK_RATE;
+    }
+    // The schedule is random, so even a system that keeps up may serve a little less than was offered.
+    let capacity = if served >= 0.9 * offered { offered } else { served };
+    let wanted = (capacity / headroom).max(LOW_RATE.min(capacity / 2.0));
+    RATES.into_iter().rfind(|rate| *rate <= wanted).unwrap_or(RATES[0])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_rate_leaves_room_for_faults_and_never_exceeds_the_default() {
+        let rates = [1_020.0, 950.0, 700.0, 210.0, 60.0, 12.0, 0.7, 0.0]
+            .map(|served| rate_for(served, 1_000.0, HEADROOM_REAL));
+        assert_eq!(rates, [250.0, 250.0, 150.0, 50.0, 25.0, 5.0, 1.0, FALLBACK_RATE]);
+    }
+}

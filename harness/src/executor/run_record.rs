@@ -1,0 +1,171 @@
+//! The facts about a run that a night keeps, also after the run's own files are gone.
+
+use std::path::Path;
+
+use nemesis::record::FaultOutcome;
+use platform::output;
+use report::coverage::CoverageCell;
+use report::exit_code::Exit;
+use report::numbers::{LatencyRow, LatencyScope, longest_recovery};
+use report::results::Results;
+use report::{recorded_run, words};
+use serde::{Deserialize, Serialize};
+
+use super::jobs::Job;
+use super::key_figures::KeyFigures;
+use super::pool::ChildRun;
+use crate::failure::{Evidence, Signature};
+
+/// Most lines and bytes of the end of stderr that are kept for a run without results.
+const STDERR_LINES: usize = 3;
+const STDERR_BYTES: usize = 2_000;
+
+/// A run, or its repetition with the same inputs.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct RunRecord {
+    /// The name of its job.
+    pub(crate) case: String,
+    pub(crate) seed: u64,
+    /// Whether it repeats an invalid run.
+    pub(crate) repetition: bool,
+    /// Start time, UTC, RFC 3339.
+    pub(crate) started: String,
+    /// Duration in seconds.
+    pub(crate) seconds: f64,
+    pub(crate) exit_code: i32,
+    /// The folder of the run, relative to that of the suite. None without one.
+    pub(crate) folder: Option<String>,
+    /// The command that repeats the run.
+    pub(crate) command: String,
+    /// The same with paths from the checkout, if that differs. Only suites keep it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) portable_command: Option<String>,
+    /// Summary of its report, or the reason why there is none.
+    pub(crate) summary: String,
+    /// None without results, and in the records of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) figures: Option<KeyFigures>,
+    /// Share of the time with any success. This field and the next two keep the definitions of
+    /// earlier releases, for programs that read them.
+    pub(crate) availability: Option<f64>,
+    /// 99th percentile of the latency of successful operations, in nanoseconds.
+    pub(crate) p99: Option<u64>,
+    /// The longest time from a heal until every node had served again, in nanoseconds.
+    pub(crate) recovery: Option<u64>,
+    /// Number of client operations.
+    pub(crate) operations: u64,
+    /// Number of faults whose effect was confirmed.
+    pub(crate) faults_installed: u64,
+    /// Combinations of fault, operation and node.
+    #[serde(default)]
+    pub(crate) coverage: Vec<CoverageCell>,
+    /// The first of `remaining`, in words.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) violation: Option<String>,
+    /// The first of `struck_by`, if no failure remains.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) accepted: Option<String>,
+    /// None for a valid run, and in the records of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) evidence: Option<Evidence>,
+    /// Its failures that are not accepted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) remaining: Vec<Signature>,
+    /// The entries that have struck its other failures, with their links.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) struck_by: Vec<String>,
+}
+
+impl RunRecord {
+    /// The record of a run below `root`, which began at `started`.
+    pub(super) fn new(
+        root: &Path,
+        job: &Job,
+        started: String,
+        run: &ChildRun,
+        evidence: &Evidence,
+    ) -> RunRecord {
+        let stderr = run.stderr_tail(STDERR_LINES).replace('\n', " ");
+        let kept_from = stderr.ceil_char_boundary(stderr.len().saturating_sub(STDERR_BYTES));
+        let figures = run.folder.as_ref().and_then(|folder| recorded_run::figures(folder).ok()?);
+        // The process of a run exits with 255 if its cluster does not start, but that is a failure of
+        // the system under test and not of the harness.
+        let exit = if evidence.exit() == Exit::Invalid { Exit::Invalid } else { run.verdict() };
+        let mut record = RunRecord {
+            case: job.name.clone(),
+            seed: job.seed,
+            repetition: job.is_repetition,
+            started,
+            seconds: run.took.as_secs_f64(),
+            exit_code: exit.code(),
+            folder: run.folder.as_ref().and_then(|folder| relative(root, folder)),
+            command: job.spec.shell_command().unwrap_or_default(),
+            portable_command: None,
+            summary: stderr[kept_from..].to_owned(),
+            figures: figures.as_ref().map(KeyFigures::of),
+            availability: None,
+            p99: None,
+            recovery: None,
+            operations: 0,
+            faults_installed: 0,
+            coverage: Vec::new(),
+            accepted: None,
+            violation: None,
+            evidence: (exit != Exit::Valid).then(|| evidence.clone()),
+            remaining: evidence.failures.clone(),
+            struck_by: Vec::new(),
+        };
+        match &run.results {
+            Some(results) => record.add_figures(results),
+            None if run.exit == Exit::Valid => {
+                record.summary = "the run ended with exit code 0, but left no results".to_owned();
+            }
+            None => {}
+        }
+        record
+    }
+
+    fn add_figures(&mut self, results: &Results) {
+        self.coverage.clone_from(&results.coverage);
+        self.summary.clone_from(&results.summary);
+        let share = results.availability.overall;
+        self.availability =
+            (share.windows > 0).then(|| share.available as f64 / share.windows as f64);
+        let is_whole = |row: &&LatencyRow| row.f.is_none() && row.scope == LatencyScope::All;
+        self.p99 = results.latency.iter().find(is_whole).map(|row| row.percentiles.p99);
+        self.recovery = longest_recovery(&results.fault_recoveries, &results.recovery);
+        self.operations = results.operations.iter().map(|counts| counts.invoked).sum();
+        let installed =
+            results.fault_windows.iter().filter(|window| window.outcome == FaultOutcome::Installed);
+        self.faults_installed = installed.count() as u64;
+    }
+
+    pub(crate) fn exit(&self) -> Exit {
+        Exit::from_code(self.exit_code)
+    }
+
+    /// Such as `invalid: register kill, seed 5`.
+    pub(crate) fn title(&self) -> String {
+        format!("{}: {}, seed {}", self.exit().word(), self.case, self.seed)
+    }
+
+    /// Prints a line about the run, and its summary or accepted finding if it is not valid.
+    pub(crate) fn announce(&self) {
+        let word = self.exit().word();
+        let again = if self.repetition { " (again)" } else { "" };
+        let took = words::duration((self.seconds * 1e9) as u64);
+        let mut line = format!("{word:<15} {}, seed {}{again}, {took}", self.case, self.seed);
+        if self.exit() != Exit::Valid {
+            let accepted = self.accepted.as_ref().map(|label| format!("accepted: {label}"));
+            let reason = accepted.as_ref().unwrap_or(&self.summary);
+            line.push_str(&format!("\n                {reason}"));
+        }
+        output::note(&line);
+    }
+}
+
+/// The path of a run's folder below that of its night.
+pub(crate) fn relative(root: &Path, folder: &Path) -> Option<String> {
+    let root = std::fs::canonicalize(root).ok()?;
+    Some(folder.strip_prefix(root).ok()?.to_string_lossy().into_owned())
+}

@@ -1,0 +1,154 @@
+//! Pauses and stops a run of a night.
+//!
+//! A stopped run heals its faults, waits for the recovery and judges its history. It gets the time for
+//! that as long as it records anything.
+
+use std::path::PathBuf;
+use std::process::Child;
+use std::time::{Duration, Instant};
+
+use nix::sys::signal::Signal;
+use platform::output;
+
+use super::child_runs::{pass_on, signal_tracer};
+use super::folder::now;
+use super::jobs::Job;
+use super::pool::{LATEST, OVERTIME};
+use super::progress::{Progress, Sample};
+use crate::run::detection::evidence::has_ended;
+use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::process::overtime::EXTRA_LIMITS;
+use crate::run::sealed_world;
+
+/// A stopped run is aborted if it records nothing for this long. A sealed world then tells whether a
+/// node spins.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// Most time for a stopped run, besides its own limits.
+const FINISHING: Duration = Duration::from_secs(150);
+/// Time from the abort to SIGKILL, unless the run is judging its history.
+const ABORTING: Duration = Duration::from_secs(10);
+/// Time between the two signals that stop and abort a run. A quicker second signal would be ignored.
+const SIGNAL_GAP: Duration = Duration::from_secs(1);
+/// A tracer takes a pause of two minutes for a thread that never stops, so it gets a turn before that.
+const PAUSE_MAX: Duration = Duration::from_secs(60);
+
+pub(super) struct Running {
+    pub(super) job: Job,
+    pub(super) out: PathBuf,
+    pub(super) started: String,
+    /// Its start, moved by the length of its pauses.
+    began: Instant,
+    paused_at: Option<Instant>,
+    /// Its age when it was stopped, and when it was aborted.
+    pub(super) stopped: Option<Duration>,
+    aborted: Option<Duration>,
+    /// The size of its records, and its age when they last grew.
+    recorded: (u64, Duration),
+    /// Whether it was stopped because the budget was used up.
+    pub(super) is_late: bool,
+    progress: Progress,
+    /// If it burns CPU time without progress: a sentence about that, and the virtual time.
+    pub(super) hang: Option<(String, Duration)>,
+}
+
+impl Running {
+    pub(super) fn new(job: Job, out: PathBuf) -> Running {
+        Running {
+            job,
+            out,
+            started: now(),
+            began: Instant::now(),
+            paused_at: None,
+            stopped: None,
+            aborted: None,
+            recorded: (u64::MAX, Duration::ZERO),
+            is_late: false,
+            progress: Progress::default(),
+            hang: None,
+        }
+    }
+
+    /// Updates [`Running::hang`] of a simulated run. A real run needs no such rule, because its
+    /// limits count real time.
+    fn look_for_hang(&mut self, child: &Child) {
+        // Clients that restart during an outage burn CPU time too, which says nothing about the system.
+        let cpu = || crate::host::cpu_time_of_tree(child.id(), sealed_world::is_harness_inside);
+        let sample = Sample::read(&self.out.join(LATEST), cpu);
+        // One test command may compute for minutes before it succeeds.
+        let has_operations = || {
+            ResolvedRun::resolve(self.job.spec.clone())
+                .is_ok_and(|run| !run.description().has_own_load())
+        };
+        let hang = sample.and_then(|sample| Some((self.progress.stuck(sample)?, sample.time)));
+        self.hang = hang.filter(|_| has_operations());
+    }
+
+    /// Whether its cluster has missed a limit, and is getting more time.
+    pub(super) fn asks_for_quiet(&self) -> bool {
+        self.out.join(OVERTIME).exists()
+    }
+
+    /// A real run is never paused: its clocks would go on, and a correct system could miss a limit.
+    pub(super) fn set_paused(&mut self, child: &Child, is_paused: bool) {
+        if let Some(since) =
+            self.paused_at.take_if(|since| !is_paused || since.elapsed() > PAUSE_MAX)
+        {
+            self.began += since.elapsed();
+            signal_tracer(child, Signal::SIGCONT);
+        } else if is_paused && self.job.spec.is_sealed() && self.aborted.is_none() {
+            self.paused_at.get_or_insert_with(Instant::now);
+            signal_tracer(child, Signal::SIGSTOP);
+        }
+    }
+
+    /// Sends the signal that is due. A short run is stopped at the age `overrun`.
+    pub(super) fn enforce_limits(&mut self, child: &Child, is_late: bool, overrun: Duration) {
+        if self.paused_at.is_some() {
+            return;
+        }
+        if self.job.spec.is_sealed() && self.aborted.is_none() {
+            self.look_for_hang(child);
+        }
+        let age = self.began.elapsed();
+        let Job { name, seed, spec, is_short, .. } = &self.job;
+        let Some(stopped) = self.stopped else {
+            if is_late {
+                output::note(&format!(
+                    "the budget is used up: the run {name}, seed {seed} ends its faults and finishes"
+                ));
+            }
+            if is_late || self.hang.is_some() || *is_short && age >= overrun {
+                self.is_late = is_late;
+                self.stopped = Some(age);
+                pass_on(child, Signal::SIGTERM);
+            }
+            return;
+        };
+        let run = self.out.join(LATEST);
+        let files =
+            ["history.jsonl", "roles.jsonl"].into_iter().flat_map(|file| run.join(file).metadata());
+        let size = files.map(|file| file.len()).sum();
+        if size != self.recorded.0 || has_ended(&run) {
+            self.recorded = (size, age);
+        }
+        let recovery = spec.recovery_limit * (1 + EXTRA_LIMITS);
+        let end = stopped + FINISHING + recovery + spec.check_time_budget;
+        let judging = if has_ended(&run) { spec.check_time_budget } else { Duration::ZERO };
+        // A real cluster may take long to stop, and records nothing meanwhile.
+        let is_stuck = age >= self.recorded.1 + SILENCE_MAX && (spec.is_sealed() || size == 0);
+        match self.aborted {
+            Some(aborted) if age >= aborted + ABORTING + judging => pass_on(child, Signal::SIGKILL),
+            None if age >= end
+                || is_stuck
+                || self.hang.is_some() && age >= stopped + SIGNAL_GAP =>
+            {
+                output::note(&format!(
+                    "the run {name}, seed {seed} does not finish, and is aborted"
+                ));
+                self.aborted = Some(age);
+                pass_on(child, Signal::SIGTERM);
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,100 @@
+use super::*;
+use crate::failure::{InconclusiveCheck, InconclusiveKind, Signature};
+use crate::scenario::Step;
+
+const DESCRIPTION: &str = "format = 2\nworkloads = ['register']\n[node]\nstart = ['true']\n\
+    [client]\nrun = ['true']\n[settings.sync]\nabout = ''\nvalues = ['off', 'batch', 'on']\n";
+const LOST: &str = "anomaly = 'lost-element'";
+
+fn variations(steps: &[&str]) -> Variations {
+    let description = systems::Adapter::parse(DESCRIPTION, "db.toml", Path::new("/")).unwrap();
+    let spec =
+        RunSpec::default().seed(0).steps(steps.iter().map(|text| text.parse().unwrap()).collect());
+    Variations { spec, baseline: Baseline::new(&description) }
+}
+
+fn had(spec: &RunSpec) -> FaultsAndSettings {
+    FaultsAndSettings {
+        faults: spec.steps.iter().filter_map(Step::class).collect(),
+        ..FaultsAndSettings::default()
+    }
+}
+
+/// Whether a run has a fault of the class of this kind, or of a stronger class.
+fn has(spec: &RunSpec, kind: &str) -> bool {
+    had(spec).meet(&FaultsAndSettings::example(&[kind]))
+}
+
+/// The trigger on a fake system, for which none means that a run has no verdict.
+fn isolated(fails: impl Fn(&RunSpec) -> Option<bool>) -> Option<Trigger> {
+    let variations =
+        variations(&["3s for 1s: clock-jump", "6s for 1s: partition", "9s for 1s: power-loss all"]);
+    let first = FailedRun { folder: "run".into(), faults: had(&variations.spec).faults };
+    let mut specimen = Isolation::of(
+        Oracle::new(vec![Signature::example(LOST)], FaultEffects::Required),
+        variations,
+        first,
+    );
+    loop {
+        let wanted = match specimen.trigger() {
+            Ok(trigger) => return trigger,
+            Err(wanted) => wanted,
+        };
+        let spec = specimen.spec(&wanted);
+        let mut run =
+            Evidence::example(&[], if fails(&spec) == Some(true) { &[LOST] } else { &[] });
+        run.conditions.had = had(&spec);
+        run.inconclusive.extend(fails(&spec).is_none().then(|| {
+            InconclusiveCheck::new(InconclusiveKind::NothingTested, "faults", String::new())
+        }));
+        specimen.record(wanted, &run, Some(Path::new("again")), &Accepted::default());
+    }
+}
+
+fn is_synced(spec: &RunSpec) -> bool {
+    spec.settings.as_deref() == Some("sync=on")
+}
+
+#[test]
+fn a_defect_needs_its_mildest_faults_and_its_settings_although_they_are_the_default() {
+    let needs =
+        |fails: fn(&RunSpec) -> bool| isolated(|spec| Some(fails(spec))).unwrap().needs.to_string();
+    assert_eq!(needs(|_| true), "no fault");
+    assert_eq!(needs(|spec| has(spec, "pause")), "an outage");
+    assert_eq!(
+        needs(|spec| has(spec, "kill") && has(spec, "clock-jump")),
+        "a restart and a clock fault"
+    );
+    assert_eq!(
+        needs(|spec| has(spec, "power-loss") && !is_synced(spec)),
+        "a power loss and sync=batch or sync=off"
+    );
+}
+
+#[test]
+fn a_failure_that_does_not_repeat_is_not_isolated() {
+    assert_eq!(isolated(|_| Some(false)), None);
+}
+
+#[test]
+fn runs_without_a_verdict_show_no_need() {
+    assert_eq!(isolated(|spec| has(spec, "power-loss").then_some(true)), None);
+    let trigger = isolated(|spec| (!is_synced(spec)).then(|| has(spec, "kill"))).unwrap();
+    assert_eq!(trigger.needs, FaultsAndSettings::example(&["kill"]));
+    assert_eq!(Vec::from_iter(trigger.untested), ["sync=batch", "sync=off"]);
+}
+
+#[test]
+fn a_step_does_not_depend_on_the_step_that_chose_its_node() {
+    let target = |second: &str, attempt| {
+        let variations = variations(&["1s for 2s: clock-jump leader, forward", second]);
+        variations
+            .spec(&variations.without(&variations.whole(), FaultClass::Clock), attempt)
+            .steps
+            .pop()?
+            .variant
+    };
+    assert_eq!(target("2s for 1s: pause same", 0).as_deref(), Some("one"));
+    assert_eq!(target("2s for 1s: pause leader", 0).as_deref(), Some("leader"));
+    assert_eq!(target("2s for 1s: pause leader", 1).as_deref(), Some("one"));
+}

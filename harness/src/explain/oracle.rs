@@ -1,0 +1,106 @@
+//! Tells whether a run repeats a failure. Every command that repeats runs asks this oracle. Pure.
+
+use std::fmt;
+
+use crate::acceptance::Accepted;
+use crate::failure::{Evidence, FaultEffects, Signature};
+
+/// The result of a run, for a command that looks for one failure.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum OracleAnswer {
+    Same,
+    /// It lacks the failure, and has this other failure, which is not accepted.
+    Other(String),
+    Passed,
+    /// It shows nothing, for this reason.
+    NotReached(String),
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Oracle {
+    /// The forms of the failure. Any of them is the same failure.
+    pub(crate) wanted: Vec<Signature>,
+    /// Other failures that do not matter.
+    pub(crate) accepted: Accepted,
+    pub(crate) faults: FaultEffects,
+}
+
+impl Oracle {
+    pub(crate) fn new(wanted: Vec<Signature>, faults: FaultEffects) -> Oracle {
+        Oracle { wanted, accepted: Accepted::default(), faults }
+    }
+
+    pub(crate) fn is_same(&self, seen: &Signature) -> bool {
+        self.wanted.iter().any(|wanted| wanted.names(seen))
+    }
+
+    pub(crate) fn ask(&self, run: &Evidence) -> OracleAnswer {
+        if run.failures.iter().any(|seen| self.is_same(seen)) {
+            OracleAnswer::Same
+        } else if run.failures.iter().any(Signature::is_slow_start) {
+            // The load never began, so the run says nothing about the wanted failure.
+            OracleAnswer::NotReached("start: the cluster did not start in time".to_owned())
+        } else if let Some(other) = self.accepted.remaining(run).first() {
+            OracleAnswer::Other(other.to_string())
+        } else if let Some(accepted) = run.masking_failures().next() {
+            OracleAnswer::NotReached(format!("an accepted failure may hide it: {accepted}"))
+        } else if let Some(gap) =
+            run.inconclusive.iter().find(|gap| self.faults.require(&gap.check))
+        {
+            OracleAnswer::NotReached(format!("{}: {}", gap.check, gap.reason))
+        } else {
+            OracleAnswer::Passed
+        }
+    }
+}
+
+impl fmt::Display for OracleAnswer {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            OracleAnswer::Same => write!(formatter, "the same failure"),
+            OracleAnswer::Other(failure) => write!(formatter, "another failure ({failure})"),
+            OracleAnswer::Passed => write!(formatter, "valid"),
+            OracleAnswer::NotReached(reason) => {
+                write!(formatter, "undecided ({})", platform::output::one_line(reason))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::acceptance::Entry;
+    use crate::failure::{InconclusiveCheck, InconclusiveKind};
+
+    const LOST: &str = "check = 'crash', message = 'lost'";
+    const GAUGE: &str = "check = 'crash', message = 'gauge'";
+    const DOWN: &str = "check = 'recovery', asked = 'status'";
+
+    #[test]
+    fn a_run_passes_only_if_it_could_have_failed() {
+        let mut oracle = Oracle::new(vec![Signature::example(LOST)], FaultEffects::Required);
+        let run = |failures| Evidence::example(&["kill"], failures);
+        assert_eq!(oracle.ask(&run(&[GAUGE, LOST])), OracleAnswer::Same);
+        assert_eq!(oracle.ask(&run(&[GAUGE])), OracleAnswer::Other("crash: gauge".to_owned()));
+
+        oracle.accepted.entries.push(Entry::example(&["kill"], &[GAUGE, DOWN, LOST]));
+        assert_eq!(oracle.ask(&run(&[LOST])), OracleAnswer::Same);
+        assert_eq!(oracle.ask(&run(&[GAUGE])), OracleAnswer::Passed);
+        assert!(matches!(oracle.ask(&run(&[DOWN])), OracleAnswer::NotReached(_)));
+
+        let skipped = Evidence {
+            inconclusive: vec![InconclusiveCheck::new(
+                InconclusiveKind::NothingTested,
+                "faults",
+                String::new(),
+            )],
+            ..run(&[])
+        };
+        assert!(matches!(oracle.ask(&skipped), OracleAnswer::NotReached(_)));
+        assert_eq!(
+            Oracle { faults: FaultEffects::Optional, ..oracle }.ask(&skipped),
+            OracleAnswer::Passed
+        );
+    }
+}

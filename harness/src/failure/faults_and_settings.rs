@@ -1,0 +1,94 @@
+//! Classes of fault together with settings.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use nemesis::FaultClass;
+use report::words;
+use serde::{Deserialize, Serialize};
+
+/// The faults and settings that a failure needs, or that a run had.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct FaultsAndSettings {
+    pub(crate) faults: BTreeSet<FaultClass>,
+    /// Each is `NAME=VALUE` or `--OPTION=VALUE`; several values of a name are alternatives. A bare
+    /// `--OPTION` means any unusual value.
+    pub(crate) settings: BTreeSet<String>,
+}
+
+impl FaultsAndSettings {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.faults.is_empty() && self.settings.is_empty()
+    }
+
+    /// Whether a run that had these has met the `needed` faults and settings.
+    pub(crate) fn meet(&self, needed: &FaultsAndSettings) -> bool {
+        self.meet_faults(&needed.faults)
+            && needed.settings.iter().all(|setting| self.meet_setting(setting, needed))
+    }
+
+    /// Whether they have each class, or a class that includes it.
+    pub(crate) fn meet_faults(&self, needed: &BTreeSet<FaultClass>) -> bool {
+        needed.is_subset(&self.faults.iter().flat_map(|class| class.and_milder()).collect())
+    }
+
+    /// Whether they have this setting, or one of its alternatives among `needed`.
+    pub(crate) fn meet_setting(&self, setting: &str, needed: &FaultsAndSettings) -> bool {
+        let name = FaultsAndSettings::name_of(setting);
+        let mut own = self.settings.iter().filter(|own| FaultsAndSettings::name_of(own) == name);
+        own.any(|own| setting == name || needed.settings.contains(own))
+    }
+
+    pub(crate) fn name_of(setting: &str) -> &str {
+        setting.split('=').next().unwrap_or_default()
+    }
+}
+
+/// Such as `a restart and sync=off`.
+impl fmt::Display for FaultsAndSettings {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut parts =
+            Vec::from_iter(self.faults.iter().rev().map(|class| class.words().to_owned()));
+        parts.extend(self.faults.is_empty().then(|| "no fault".to_owned()));
+        let settings = Vec::from_iter(self.settings.iter().map(String::as_str));
+        let by_name = settings.chunk_by(|one, other| {
+            FaultsAndSettings::name_of(one) == FaultsAndSettings::name_of(other)
+        });
+        parts.extend(by_name.map(|values| values.join(" or ")));
+        formatter.write_str(&platform::output::one_line(&words::list(&parts)))
+    }
+}
+
+#[cfg(test)]
+impl FaultsAndSettings {
+    /// From kinds of fault, and settings.
+    pub(crate) fn example(parts: &[&str]) -> FaultsAndSettings {
+        FaultsAndSettings {
+            faults: parts.iter().copied().filter_map(FaultClass::of).collect(),
+            settings: parts
+                .iter()
+                .filter(|part| FaultClass::of(part).is_none())
+                .map(ToString::to_string)
+                .collect(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_needs_every_class_and_one_value_of_each_setting() {
+        let meets = |needed| {
+            FaultsAndSettings::example(&["kill", "sync=off", "--shards=2"])
+                .meet(&FaultsAndSettings::example(needed))
+        };
+        assert!(meets(&["pause", "sync=off", "sync=batch", "--shards"]));
+        assert!(!meets(&["power-loss"]));
+        assert!(!meets(&["kill", "clock-jump"]));
+        assert!(!meets(&["sync=on"]));
+        assert!(!meets(&["--fsync"]));
+    }
+}

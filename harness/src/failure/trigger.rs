@@ -1,0 +1,18 @@
+//! The conditions under which a failure occurs.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::{FaultsAndSettings, Signature};
+
+/// The faults and settings that experiments have shown to be necessary for a failure.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Trigger {
+    pub(crate) needs: FaultsAndSettings,
+    /// Settings of the failed runs that may or may not be necessary, because every experiment with
+    /// another value was inconclusive.
+    pub(crate) untested: BTreeSet<String>,
+    /// All crashes and failed recoveries that occurred in experiments with exactly the necessary faults.
+    pub(crate) symptoms: BTreeSet<Signature>,
+}

@@ -1,0 +1,150 @@
+//! Markdown: `summary.md` of a suite or a search for the page of a CI job, and the text of a finding.
+
+use std::fs::File;
+use std::io::Write;
+use std::path::Path;
+
+use platform::output;
+use report::{files, words};
+
+use crate::executor::folder::SUMMARY;
+
+/// GitHub Actions shows the file that this variable names on the job's page.
+const JOB_PAGE: &str = "GITHUB_STEP_SUMMARY";
+/// GitHub drops a summary of more than 1 MiB, so lists and texts have limits.
+const ITEMS_MAX: usize = 40;
+const CHARACTERS_MAX: usize = 600;
+
+/// A Markdown document. All texts are escaped, because they can come from the system under test.
+pub(crate) struct JobSummary(String);
+
+impl JobSummary {
+    pub(crate) fn new(title: &str) -> JobSummary {
+        JobSummary(format!("## {}\n\n", escaped(title)))
+    }
+
+    pub(crate) fn paragraph(&mut self, text: &str) {
+        self.0 += &format!("{}\n\n", escaped(text));
+    }
+
+    pub(crate) fn heading(&mut self, text: &str) {
+        self.0 += &format!("### {}\n\n", escaped(text));
+    }
+
+    /// Adds lines in a font of fixed width. They must follow a paragraph or a heading.
+    pub(crate) fn code(&mut self, text: &str) {
+        self.0 += &block(&output::printable(text.trim_end()));
+    }
+
+    /// Adds a table. Its cells are Markdown already; see [`escaped`].
+    pub(crate) fn table<const N: usize>(&mut self, head: [&str; N], rows: &[[String; N]]) {
+        self.0 += &format!("| {} |\n|{}\n", head.join(" | "), "---|".repeat(N));
+        self.lines(rows.iter().map(|row| format!("| {} |\n", row.join(" | "))));
+    }
+
+    /// Adds a section, unless there are no lines.
+    pub(crate) fn list(&mut self, heading: &str, lines: &[impl AsRef<str>]) {
+        if !lines.is_empty() {
+            self.0 += &format!("### {heading} ({})\n\n", lines.len());
+            self.lines(lines.iter().map(|line| format!("- {}\n", escaped(line.as_ref()))));
+        }
+    }
+
+    fn lines(&mut self, lines: impl ExactSizeIterator<Item = String>) {
+        let more = lines.len().saturating_sub(ITEMS_MAX);
+        self.0.extend(lines.take(ITEMS_MAX));
+        self.0.push('\n');
+        if more > 0 {
+            self.paragraph(&format!("{more} more are not shown."));
+        }
+    }
+
+    pub(crate) fn text(&self) -> &str {
+        &self.0
+    }
+
+    /// Writes the file into this folder, and appends it to the job's page if there is one.
+    pub(crate) fn publish(&self, folder: &Path) -> Result<(), files::WriteError> {
+        let bytes = self.text().as_bytes();
+        if let Some(path) = std::env::var_os(JOB_PAGE).filter(|path| !path.is_empty()) {
+            let page = File::options().append(true).create(true).open(&path);
+            // The exit code must stay that of the verdict.
+            if let Err(error) = page.and_then(|mut page| page.write_all(bytes)) {
+                output::note(&format!("warning: write {} ({JOB_PAGE}): {error}", path.display()));
+            }
+        }
+        files::write_atomically(&folder.join(SUMMARY), bytes)
+    }
+}
+
+/// Unlike a fenced block, an indented one cannot be closed by its content.
+fn block(text: &str) -> String {
+    format!("    {}\n\n", text.replace(['\r', '\n'], "\n    "))
+}
+
+/// The text as one line without markup. GitHub makes a link of a bare address, backslashes included, so
+/// an address becomes an autolink, in which nothing has a meaning.
+pub(crate) fn escaped(text: &str) -> String {
+    let text = words::shorten(text.trim(), CHARACTERS_MAX);
+    let mut rest = &text[..];
+    let mut line = String::new();
+    while let Some(start) =
+        ["https://", "http://"].iter().filter_map(|scheme| rest.find(scheme)).min()
+    {
+        let word = rest[start..]
+            .split(|sign: char| !sign.is_ascii_graphic() || "<>`\\\"".contains(sign))
+            .next();
+        let address = word.unwrap_or_default().trim_end_matches([')', ':', ';', ',', '.', '\'']);
+        line += &format!("{}<{address}>", without_markup(&rest[..start], line.is_empty()));
+        rest = &rest[start + address.len()..];
+    }
+    let end = without_markup(rest, line.is_empty());
+    line + &end
+}
+
+fn without_markup(text: &str, starts_line: bool) -> String {
+    let mut line = String::new();
+    for character in text.chars() {
+        let starts_list =
+            starts_line && "-+.)".contains(character) && line.chars().all(char::is_numeric);
+        if starts_list || "\\`*_[]<>&|~#$".contains(character) {
+            line.push('\\');
+        }
+        line.push(if character.is_control() { ' ' } else { character });
+    }
+    line
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_of_a_system_stays_text() {
+        let mut summary = JobSummary::new("<b>");
+        summary.heading("![x](y)");
+        summary.paragraph("1. lost\n# `key`");
+        summary.code("echo '\n```\n<i>'");
+        assert_eq!(
+            summary.text(),
+            "## \\<b\\>\n\n### !\\[x\\](y)\n\n1\\. lost \\# \\`key\\`\n\n    \
+             echo '\n    ```\n    <i>'\n\n"
+        );
+    }
+
+    #[test]
+    fn a_link_stays_whole() {
+        assert_eq!(
+            escaped("a_b (https://a.example/my_db#1): http://b><i>"),
+            "a\\_b (<https://a.example/my_db#1>): <http://b>\\>\\<i\\>"
+        );
+    }
+
+    #[test]
+    fn a_long_list_is_cut_and_says_so() {
+        let mut summary = JobSummary::new("night");
+        summary.list("Cases", &["x".repeat(10_000).as_str(); 1_000]);
+        assert!(summary.text().len() < 30_000);
+        assert!(summary.text().ends_with("960 more are not shown.\n\n"));
+    }
+}

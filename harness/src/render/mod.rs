@@ -1,0 +1,4 @@
+//! Renders results for people.
+
+pub(crate) mod markdown;
+pub(crate) mod page;

@@ -1,0 +1,205 @@
+//! Reads the [`Evidence`] of a run from its files.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use nemesis::FaultClass;
+use record::FaultRecord;
+use report::exit_code::Exit;
+use report::numbers::RecoveryOutcome;
+use report::recorded_run::{self, RecordedRun};
+use report::results::{DESCRIPTION, Results, RunInfo};
+use systems::own_load::is_final_check;
+use workloads::checker::{Check, Verdict};
+use workloads::history::EventKind;
+
+use crate::failure::{
+    ASSERTIONS, CLUSTER, COMMANDS, ENDS, EarlyFailure, Evidence, Failure, FaultsAndSettings,
+    HARNESS, InconclusiveCheck, InconclusiveKind, RECOVERY, RunConditions, STARVED, Signature,
+    judges_history,
+};
+use crate::run::{RunSpec, SETTINGS, combined, detection};
+
+/// The options that change the system under test.
+pub(crate) const SYSTEM_OPTIONS: [&str; 7] =
+    ["disk-model", "first-start", "fsync", "setup", "shards", "snapshot-entries", "storage"];
+const EXERCISED: &str = "exercised";
+
+/// Whether the load of the run in this folder has begun.
+pub(crate) fn has_load(run: &Path) -> bool {
+    run.join("history.jsonl").metadata().is_ok_and(|history| history.len() > 0)
+}
+
+/// Whether the run in this folder has stopped its nodes, so that only the judging is left.
+pub(crate) fn has_ended(run: &Path) -> bool {
+    run.join("facts.json").exists()
+}
+
+/// The evidence of the run in this folder.
+pub(crate) fn of_run(run: &Path) -> Result<Evidence, recorded_run::ReadRunError> {
+    recorded_run::info(run)?;
+    match recorded_run::results(run) {
+        Ok(results) => Ok(read(run, Some(&results))),
+        // A cluster that did not start leaves no results.
+        Err(_) if detection::has_not_started(run) => Ok(read(run, None)),
+        Err(error) => Err(error),
+    }
+}
+
+/// The evidence of the run in the folder `run`. `results` is `None` if the run was never checked.
+pub(crate) fn read(run: &Path, results: Option<&Results>) -> Evidence {
+    let faults = recorded_run::faults(run).unwrap_or_default();
+    let failures = detection::read(run);
+    let mut gaps = results.map(gaps).unwrap_or_default();
+    for gap in gaps.iter_mut().filter(|gap| gap.check == COMMANDS && has_hung_command(run)) {
+        gap.kind = InconclusiveKind::Undecided;
+    }
+    let early = failures.iter().flat_map(|failure| early(failure, &faults)).collect();
+    let mut failures = Vec::from_iter(failures.into_iter().map(|failure| failure.signature));
+    let unhealed =
+        faults.iter().find(|fault| fault.installed_time.is_some() && fault.healed_time.is_none());
+    let is_recovery = |failure: &Signature| failure.check == RECOVERY;
+    if let Some(fault) = unhealed.filter(|_| failures.iter().any(is_recovery) && still_serves(run))
+    {
+        failures.retain(|failure| !is_recovery(failure));
+        let reason =
+            format!("a node does not serve, but `{}` could not be healed", fault.description);
+        gaps.push(InconclusiveCheck::new(InconclusiveKind::Undecided, RECOVERY, reason));
+    } else if let Some(results) = results
+        && results.recovery.outcome == RecoveryOutcome::NotRecovered
+        && let Some(cause) = results.facts.harness_failures.first()
+    {
+        let reason =
+            format!("{}, perhaps because the harness failed: {cause}", results.recovery.summary);
+        gaps.push(InconclusiveCheck::new(InconclusiveKind::Undecided, RECOVERY, reason));
+    } else if failures.is_empty()
+        && results
+            .is_some_and(|results| matches!(results.exit(), Exit::Invalid | Exit::NotRecovered))
+    {
+        gaps.push(InconclusiveCheck::new(
+            InconclusiveKind::Undecided,
+            HARNESS,
+            "the run failed, but its list of failures is empty".to_owned(),
+        ));
+    }
+    let conditions = recorded_run::info(run).map(|info| conditions(run, &info, &faults, results));
+    Evidence { conditions: conditions.unwrap_or_default(), failures, early, inconclusive: gaps }
+}
+
+fn early(failure: &Failure, faults: &[FaultRecord]) -> Vec<EarlyFailure> {
+    let beginnings = detection::beginnings(faults);
+    let begun_by = |time: u64| {
+        let begun = beginnings.iter().filter(|(_, beginning)| **beginning <= time);
+        BTreeSet::from_iter(begun.map(|(class, _)| *class))
+    };
+    let at = |signature: Option<Signature>, time: Option<u64>| {
+        let early = EarlyFailure { failure: signature?, faults: begun_by(time?) };
+        (early.faults.len() < beginnings.len()).then_some(early)
+    };
+    let proved = at(Some(failure.signature.clone()), failure.proved_at());
+    proved.into_iter().chain(at(failure.signature.as_stale_read(), failure.violated_by)).collect()
+}
+
+/// Whether an operation has succeeded since the end of the faults.
+fn still_serves(run: &Path) -> bool {
+    RecordedRun::read(run).is_ok_and(|run| {
+        let healed = run.facts.final_heal.unwrap_or(u64::MAX);
+        run.events.iter().any(|event| event.time > healed && event.kind == EventKind::Ok)
+    })
+}
+
+/// Whether a final check has no result, or another test command still hung when the system had to serve.
+fn has_hung_command(run: &Path) -> bool {
+    RecordedRun::read(run).is_ok_and(|RecordedRun { facts, events, .. }| {
+        let due = facts.final_heal.unwrap_or(u64::MAX).saturating_add(facts.recovery_limit);
+        let mut unanswered = events
+            .iter()
+            .filter(|it| it.kind == EventKind::Info && it.f != record::commands::ASSERT);
+        unanswered.any(|it| {
+            it.time > due && !facts.interrupted || it.value.as_str().is_some_and(is_final_check)
+        })
+    })
+}
+
+fn gaps(results: &Results) -> Vec<InconclusiveCheck> {
+    let of_check = |check: &Check| {
+        let is_checker = judges_history(&check.name) || check.name == ASSERTIONS;
+        let workload = report::combined::workload_of(check);
+        let is_idle = |other: &Check| {
+            other.name == EXERCISED
+                && other.verdict == Verdict::Unknown
+                && report::combined::workload_of(other) == workload
+        };
+        let has_searched = check.partitions.as_ref().is_some_and(|counts| counts.unknown > 0);
+        let had_nothing = check.is_vacuous() || !has_searched && results.checks.iter().any(is_idle);
+        let kind = match check.verdict {
+            // The checker has found a failure, but has not finished its search for others.
+            Verdict::Invalid if is_checker && check.reason.is_some() => InconclusiveKind::Undecided,
+            Verdict::Valid | Verdict::Invalid => return None,
+            Verdict::Unknown if is_checker && !had_nothing => InconclusiveKind::Undecided,
+            // The service that has ended may have crashed.
+            Verdict::Unknown if check.name == ENDS => InconclusiveKind::Undecided,
+            // Another run cannot show that this cluster had formed, or would have recovered.
+            Verdict::Unknown if [CLUSTER, STARVED].contains(&check.name.as_str()) => {
+                InconclusiveKind::Undecided
+            }
+            // A stopped run does not wait for final reads that fail.
+            Verdict::Unknown if check.name == "final-reads" && results.facts.interrupted => {
+                InconclusiveKind::Undecided
+            }
+            Verdict::Unknown => InconclusiveKind::NothingTested,
+        };
+        let reason = check.reason.as_ref().unwrap_or(&check.summary).clone();
+        Some(InconclusiveCheck {
+            workload: workload.map(str::to_owned),
+            ..InconclusiveCheck::new(kind, &check.name, reason)
+        })
+    };
+    let of_harness = results.facts.harness_failures.iter().map(|reason| {
+        InconclusiveCheck::new(InconclusiveKind::NothingTested, HARNESS, reason.clone())
+    });
+    of_harness.chain(results.checks.iter().filter_map(of_check)).collect()
+}
+
+fn conditions(
+    run: &Path,
+    info: &RunInfo,
+    faults: &[FaultRecord],
+    results: Option<&Results>,
+) -> RunConditions {
+    let description = &info.options[DESCRIPTION];
+    let begun = faults.iter().filter(|fault| fault.installed_time.is_some());
+    let kinds = BTreeSet::from_iter(begun.map(|fault| fault.kind.clone()));
+    // Earlier releases recorded only the settings that were given.
+    let settings =
+        description[SETTINGS].as_str().or(info.options[SETTINGS].as_str()).unwrap_or_default();
+    let settings = settings.split(',').map(str::trim).filter(|setting| !setting.is_empty());
+    let options = RunSpec::from_run(run).map(|spec| unusual_options(&spec)).unwrap_or_default();
+    let operations = results.iter().flat_map(|results| &results.operations);
+    RunConditions {
+        system: description["name"].as_str().unwrap_or(&info.system).to_owned(),
+        nodes: info.options["nodes"].as_u64().and_then(|nodes| nodes.try_into().ok()),
+        had: FaultsAndSettings {
+            faults: kinds.iter().filter_map(|kind| FaultClass::of(kind)).collect(),
+            settings: settings.map(str::to_owned).chain(options).collect(),
+        },
+        faults: kinds,
+        workloads: combined::parts(&info.workload).map(str::to_owned).collect(),
+        operations: operations.map(|counts| counts.f.clone()).collect(),
+    }
+}
+
+/// A run with the usual value of each of the [`SYSTEM_OPTIONS`].
+pub(crate) fn usual_options() -> RunSpec {
+    RunSpec::default().disk_model(platform::disk::DiskModel::default())
+}
+
+/// Such as `--fsync=off`. Every seed gives another setup, so `--setup` has no value.
+pub(crate) fn unusual_options(spec: &RunSpec) -> Vec<String> {
+    let usual = usual_options();
+    let unusual = |name: &&str| {
+        let value = spec.text(name).filter(|value| Some(value) != usual.text(name).as_ref())?;
+        Some(if *name == "setup" { "--setup".to_owned() } else { format!("--{name}={value}") })
+    };
+    SYSTEM_OPTIONS.iter().filter_map(unusual).collect()
+}

@@ -1,0 +1,240 @@
+//! `failures.json`: the flat list of a run's failures.
+//!
+//! ```text
+//! nodes: crashes, recovery, start ──> node-failures.json ──┐
+//! checks of the history ── stale_reads, unwritten ─────────┼──> failures.json
+//! assertions, test commands, other checks ─────────────────┘
+//! ```
+
+pub(crate) mod evidence;
+mod first_violation;
+mod released;
+mod stale_reads;
+mod unwritten;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::time::Duration;
+
+use check::budget::CheckBudget;
+use check::promise::{self, Part};
+use report::exit_code::Exit;
+use report::numbers::RecoveryOutcome;
+use report::recorded_run::{self, RecordedRun};
+use report::results::Results;
+use report::{combined, files, node_log};
+use workloads::checker::isolation::level_allows;
+use workloads::checker::{Check, Verdict};
+use workloads::history::{Event, EventKind};
+
+pub(crate) use self::first_violation::beginnings;
+use self::stale_reads::Weakened;
+use super::logs::node_logs;
+use super::phases::test_commands;
+use crate::failure::{
+    ASSERTIONS, COMMANDS, CRASH, Failure, LOSSES, NOT_LINEARIZABLE, RECOVERY, STALE_READ, START,
+    Signature, TERMS, VANISHED_WRITE, judges_history,
+};
+use crate::run::phases::terms;
+
+const FILE: &str = "failures.json";
+/// The failures that were observed on the running nodes. Only runs with such failures have it.
+pub(super) const OF_NODES: &str = "node-failures.json";
+const LINEARIZABLE: &str = "linearizable";
+/// The budget for judging a failed history again, in another form.
+const TIME_MAX: Duration = Duration::from_secs(30);
+const MEMORY_MAX: usize = 1 << 30;
+
+pub(super) fn write_of_nodes(run: &Path, failures: &[Failure]) -> Result<(), files::WriteError> {
+    if failures.is_empty() { Ok(()) } else { files::write_json(&run.join(OF_NODES), &failures) }
+}
+
+/// Writes the list of a run that has just been judged.
+pub(crate) fn write(run: &Path, results: &Results) -> Result<(), files::WriteError> {
+    files::write_json(&run.join(FILE), &list(run, results))
+}
+
+/// The failures of the run in this folder. A run of an earlier release gets them from its other files.
+pub(crate) fn read(run: &Path) -> Vec<Failure> {
+    let listed = || Some(list(run, &recorded_run::results(run).ok()?));
+    read_file(&run.join(FILE))
+        .or_else(listed)
+        .or_else(|| read_file(&run.join(OF_NODES)))
+        .unwrap_or_default()
+}
+
+/// The failure of a recorded run that has this signature.
+pub(crate) fn find(run: &Path, wanted: &Signature) -> Option<Failure> {
+    read(run).into_iter().find(|failure| wanted.names(&failure.signature))
+}
+
+pub(crate) fn has_not_started(run: &Path) -> bool {
+    read(run).iter().any(|failure| failure.signature.check == START)
+}
+
+fn read_file(path: &Path) -> Option<Vec<Failure>> {
+    serde_json::from_slice(&std::fs::read(path).ok()?).ok()
+}
+
+/// Every invalid check and a failed recovery give at least one failure.
+fn list(folder: &Path, results: &Results) -> Vec<Failure> {
+    if !matches!(results.exit(), Exit::Invalid | Exit::NotRecovered) {
+        return Vec::new();
+    }
+    let mut invalid =
+        Vec::from_iter(results.checks.iter().filter(|check| check.verdict == Verdict::Invalid));
+    let mut all = Vec::new();
+    if let Ok(run) = RecordedRun::read(folder) {
+        for part in promise::parts_of_run(folder, &run.info).unwrap_or_default() {
+            let own = Vec::from_iter(invalid.extract_if(.., |check| {
+                judges_history(&check.name) && combined::workload_of(check) == part.label()
+            }));
+            if own.is_empty() {
+                continue;
+            }
+            let events = part.clients.events(&run.events);
+            for mut failure in of_workload(&own, &part, &events, &run) {
+                failure.violated_by = failure.proved_at().and_then(|time| {
+                    first_violation::violated_by(&part, &events, &run.faults, time)
+                });
+                all.push(failure);
+            }
+        }
+        if invalid.iter().any(|check| check.name == COMMANDS) {
+            all.extend(test_commands::failures(&run.events));
+        }
+    }
+    all.extend(of_nodes(folder, results));
+    invalid.retain(|check| {
+        ![COMMANDS, CRASH].contains(&check.name.as_str())
+            || all.iter().all(|failure| failure.signature.check != check.name)
+    });
+    all.extend(invalid.into_iter().flat_map(|check| of_check(check, combined::workload_of(check))));
+    if let Some(failure) = all.iter_mut().find(|failure| failure.signature.check == TERMS) {
+        failure.span = terms::count(&results.facts.roles).err().map(|conflict| conflict.span);
+    }
+    let mut seen = BTreeSet::new();
+    all.retain(|failure| seen.insert(failure.signature.clone()));
+    all
+}
+
+fn of_workload(
+    invalid: &[&Check],
+    part: &Part,
+    events: &[Event],
+    run: &RecordedRun,
+) -> Vec<Failure> {
+    let Some(first) = invalid.first() else { return Vec::new() };
+    let workload = Some(part.workload.name);
+    // Without final reads, old reads would explain any loss.
+    let mut anomalies = invalid.iter().flat_map(|check| &check.anomalies);
+    let has_loss = anomalies.any(|anomaly| LOSSES.contains(&anomaly.kind.as_str()));
+    let beyond_staleness = match stale_reads::check(part, events, run) {
+        Weakened::Valid if !has_loss => return vec![failure(first, workload, Some(STALE_READ))],
+        Weakened::Invalid(check) => Some(check),
+        Weakened::Valid | Weakened::Unknown => None,
+    };
+    let mut all = Vec::from_iter(unwritten::find(part, events, &first.name));
+    let unacknowledged = unwritten::unacknowledged_reads(part, events);
+    let budget = CheckBudget::start(TIME_MAX, MEMORY_MAX);
+    if all.is_empty()
+        && !unacknowledged.is_empty()
+        && stale_reads::verdicts_without(part, events, &unacknowledged, &budget)
+            .all(|it| it == Verdict::Valid)
+    {
+        return vec![failure(first, workload, Some(VANISHED_WRITE))];
+    }
+    for check in invalid {
+        let clearer = beyond_staleness.as_deref().filter(|_| check.name == LINEARIZABLE);
+        all.extend(of_check(clearer.unwrap_or(check), workload));
+    }
+    all
+}
+
+/// One failure for each kind of anomaly that breaks the check, or for each assertion.
+fn of_check(check: &Check, workload: Option<&str>) -> Vec<Failure> {
+    let mut examples = Vec::from_iter(&check.anomalies);
+    if examples.iter().any(|anomaly| !level_allows(&check.name, &anomaly.kind)) {
+        examples.retain(|anomaly| !level_allows(&check.name, &anomaly.kind));
+    }
+    if examples.is_empty() {
+        return vec![failure(
+            check,
+            workload,
+            (check.name == LINEARIZABLE).then_some(NOT_LINEARIZABLE),
+        )];
+    }
+    let mut seen = BTreeSet::new();
+    examples.retain(|anomaly| seen.insert(&anomaly.kind));
+    let of_example = |anomaly: &workloads::checker::Anomaly| {
+        let alone = Check { anomalies: vec![anomaly.clone()], ..check.clone() };
+        // The checker shows the losses of acknowledged elements first.
+        let has_vanished = anomaly.kind == "lost-element"
+            && anomaly.operations.iter().any(|it| it.f == "add" && it.outcome == EventKind::Info);
+        let kind = if has_vanished { VANISHED_WRITE } else { &anomaly.kind };
+        let mut failure = failure(&alone, workload, Some(kind));
+        if check.name == ASSERTIONS {
+            failure.signature.name = failure.signature.anomaly.take();
+            failure.check.summary.clone_from(&anomaly.kind);
+        }
+        failure
+    };
+    examples.into_iter().map(of_example).collect()
+}
+
+fn failure(check: &Check, workload: Option<&str>, anomaly: Option<&str>) -> Failure {
+    let signature = Signature {
+        workload: workload.map(str::to_owned),
+        anomaly: anomaly.map(str::to_owned),
+        ..Signature::of_check(&check.name)
+    };
+    Failure::shown_by(
+        signature,
+        Check { summary: combined::plain_summary(check).to_owned(), ..check.clone() },
+    )
+}
+
+fn of_nodes(folder: &Path, results: &Results) -> Vec<Failure> {
+    let facts = &results.facts;
+    let mut all =
+        read_file(&folder.join(OF_NODES)).unwrap_or_else(|| released::of_nodes(folder, facts));
+    // A failure of the harness may be why the cluster is down.
+    if results.recovery.outcome != RecoveryOutcome::NotRecovered
+        || !facts.harness_failures.is_empty()
+    {
+        all.retain(|failure| failure.signature.check != RECOVERY);
+    } else if all.iter().all(|failure| failure.signature.check != RECOVERY) {
+        all.push(Failure::unrecovered(
+            None,
+            "within the limit",
+            None,
+            results.recovery.summary.clone(),
+        ));
+    }
+    blame_exits(&mut all, recorded_run::info(folder).map_or(u16::MAX, |info| info.nodes));
+    if all.iter().any(|failure| failure.log_offset.is_some()) {
+        let lines = node_log::of_run(folder, facts);
+        for failure in all.iter_mut().filter(|failure| failure.log_offset.is_some()) {
+            let node = failure.node.map(|node| node.to_string());
+            let mut own = lines.iter().filter(|line| Some(&line.node) == node.as_ref());
+            let quoted = own.find(|line| node_logs::quotes(failure.sentence(), &line.text));
+            failure.span = quoted.map(|line| line.time..line.time);
+        }
+    }
+    all
+}
+
+/// Names a failed recovery by the exit of its node, or by the exits that have left no majority.
+fn blame_exits(failures: &mut [Failure], nodes: u16) {
+    let crashes =
+        failures.iter().filter(|it| it.signature.check == CRASH && it.signature.name.is_none());
+    let exits =
+        BTreeMap::from_iter(crashes.filter_map(|it| it.node.zip(it.signature.ended.clone())));
+    let of_majority = exits.values().next().filter(|_| exits.len() * 2 >= usize::from(nodes));
+    for failure in failures.iter_mut().filter(|it| it.signature.check == RECOVERY) {
+        if let Some(ended) = failure.node.and_then(|node| exits.get(&node)).or(of_majority) {
+            failure.signature.ended = Some(ended.clone());
+            failure.signature.message = None;
+        }
+    }
+}
