@@ -70,6 +70,7 @@ pub(crate) const CASES: &[Case] = &[
     inside("namespaces_disk_special_files_come_and_go", &[Fuse]),
     inside("namespaces_disk_conditions_come_and_go", &[Fuse]),
     inside("namespaces_disk_stuck_can_lose_power", &[Fuse]),
+    inside("namespaces_disk_ignores_the_sync_of_a_dead_node", &[Fuse]),
     inside("namespaces_disk_nobody_waits_for_ever", &[Fuse]),
     inside("namespaces_clocks_move_alone", &[Namespaces, Clocks]),
     inside("loopback_clocks_move_alone", &[Clocks]),

@@ -135,6 +135,18 @@ impl DiskScenario<'_> {
         assert!(!path("fifo").exists());
     }
 
+    /// The harness performs a node's sync(2) on a thread that can outlive the node. That thread must
+    /// not save what is written after the node's death, such as the probe of the power loss.
+    pub(crate) fn a_dead_node_syncs_nothing(&self) {
+        let disk = self.disk();
+        for (name, is_alive) in [("alive", true), ("dead", false)] {
+            fs::write(disk.data().join(name), "text").expect("writes");
+            disk.sync_file_system(&|| is_alive);
+            disk.lose_power(Unsynced::Lost).expect("loses power");
+            assert_eq!(disk.data().join(name).exists(), is_alive, "{name}");
+        }
+    }
+
     /// A damage mounts the disk again, so the kernel has to look every name up.
     pub(crate) fn a_stuck_disk_can_lose_power(&self) {
         let disk = self.disk();

@@ -98,6 +98,7 @@ pub(crate) fn run(name: &str, folder: &Path) {
         "disk_special_files_come_and_go" => scenario.disk().special_files_come_and_go(),
         "disk_conditions_come_and_go" => scenario.disk().conditions_come_and_go(),
         "disk_stuck_can_lose_power" => scenario.disk().a_stuck_disk_can_lose_power(),
+        "disk_ignores_the_sync_of_a_dead_node" => scenario.disk().a_dead_node_syncs_nothing(),
         "disk_nobody_waits_for_ever" => scenario.disk().nobody_waits_for_ever(),
         "count_interrupts" => count_interrupts(),
         hold if hold.starts_with("hold_") => scenario.hold(),

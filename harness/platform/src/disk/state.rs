@@ -167,7 +167,7 @@ impl Shared {
         self.changed.notify_all();
     }
 
-    /// Syncs all files and names, unless the caller is gone before a late sync ends.
+    /// Syncs all files and names, unless the caller is gone before the sync ends.
     pub(super) fn sync_file_system(&self, is_awaited: &dyn Fn() -> bool) {
         let mut state = self.lock();
         state.counters.syncs += 1;
@@ -183,13 +183,14 @@ impl Shared {
             Syncs::Stuck => None,
         };
         state.counters.late_syncs += u64::from(syncs != Syncs::Prompt);
-        while state.conditions.syncs == syncs && due.is_none_or(|due| Instant::now() < due) {
-            self.changed.wait_for(&mut state, LOOK_AGAIN);
-            if !is_awaited() {
-                return;
+        // Even a prompt sync can get here after its node was killed, and would then save the probe
+        // of the power loss. The lock keeps writes from coming between the check and the sync.
+        while is_awaited() {
+            if state.conditions.syncs != syncs || due.is_some_and(|due| Instant::now() >= due) {
+                return state.tree.sync_file_system(moment);
             }
+            self.changed.wait_for(&mut state, LOOK_AGAIN);
         }
-        state.tree.sync_file_system(moment);
     }
 
     /// Runs the thread that answers late fsyncs, until [`Shared::end`].
