@@ -292,6 +292,7 @@ fn families() -> Vec<Family> {
     ]
 }
 
+#[test_tiers::tier(ci = Clock::Cpu, full = Clock::Wall)]
 fn hard_histories_end_within_the_time_budget(clock: Clock) {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let path = folder.path().join("hard.jsonl");
@@ -311,10 +312,7 @@ fn hard_histories_end_within_the_time_budget(clock: Clock) {
     assert!(unknown >= 2, "hardly any of these histories is hard: {unknown} undecided");
 }
 
-test_tiers::in_tiers!(hard_histories_end_within_the_time_budget, ci: Clock::Cpu, full: Clock::Wall);
-
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn hard_histories_end_within_the_memory_budget() {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let path = folder.path().join("hard.jsonl");

@@ -18,8 +18,7 @@ fn a_plan_is_repeated_with_its_trace() {
     assert!(trace.contains("n3 is replaced") && trace.ends_with("valid\n"));
 }
 
-#[test]
-#[ignore = "full tier: add `-- --ignored`"]
+#[test_tiers::tier(full)]
 fn the_guided_search_finds_rare_bugs_and_its_plans_repeat_them_at_full_size() {
     for bug in [Bug::TermFromLog, Bug::ChangeClearsVote, Bug::InstallClearsVote].map(Bug::name) {
         let folder = tempfile::tempdir().unwrap();

@@ -30,18 +30,17 @@ harness::embed!(
 
 fn main() {
     let tests = vec![
-        Test::new("a_correct_server_is_valid", &[Python], a_correct_server_is_valid),
-        Test::new("a_violation_is_a_result", &[Python], || a_violation_is_a_result(World::Real)),
-        Test::new("a_sealed_violation_is_a_result", &[Python, SealedWorld], || {
+        Test::quick("a_correct_server_is_valid", &[Python], a_correct_server_is_valid),
+        Test::quick("a_violation_is_a_result", &[Python], || a_violation_is_a_result(World::Real)),
+        Test::quick("a_sealed_violation_is_a_result", &[Python, SealedWorld], || {
             a_violation_is_a_result(World::Sealed);
         }),
-        Test::new(
+        Test::ci(
             "a_search_and_its_explanations_are_values",
             &[Python, SealedWorld],
             a_search_and_its_explanations_are_values,
-        )
-        .ci(),
-        Test::new("a_refused_run_is_an_error_with_its_message", &[], a_refused_run_is_an_error),
+        ),
+        Test::quick("a_refused_run_is_an_error_with_its_message", &[], a_refused_run_is_an_error),
     ];
     test_runner::main(tests, 2)
 }

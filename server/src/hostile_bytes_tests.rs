@@ -58,8 +58,7 @@ fn commands() {
     });
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn journals() {
     throw(&[], crate::log_store::fuzz::journal);
     // A head and a record of entries, then the same again with the greatest numbers.
@@ -117,8 +116,7 @@ fn tokens() {
     throw(&[good], as_text(crate::security::tokens_fuzz));
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn settings() {
     let good = crate::config::SAMPLE.replace("# ", "").into_bytes();
     let short = b"node = 1\npeers = { 1 = \"127.0.0.1:7001\" }\n[timing]\ntick = \"5ms\"".to_vec();

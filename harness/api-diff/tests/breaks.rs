@@ -51,15 +51,13 @@ fn breaks_after_move(replacements: &[(&str, &str)]) -> Vec<String> {
     String::from_utf8_lossy(&output.stdout).lines().map(str::to_owned).collect()
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn hidden_re_exports_and_additions_are_no_break() {
     let provided_method = ("start(&self);", "start(&self); fn stop(&self) {}");
     assert_eq!(breaks_after_move(&[provided_method, ("Clone", "Clone, Debug")]), [""; 0]);
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn changes_behind_a_re_export_are_found() {
     let breaks = breaks_after_move(&[
         ("Clone", "Debug"),

@@ -207,8 +207,7 @@ fn a_script_that_cannot_start_is_told_why() {
     }
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn a_jq_model_without_an_end_fails() {
     let folder = Folder::new();
     let brackets = format!("{}1{}", "[".repeat(200_000), "]".repeat(200_000));
@@ -296,8 +295,7 @@ fn a_page_shows_the_nemesis_around_the_counterexample() {
     }
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn limits_are_named() {
     let folder = Folder::new();
     let event = r#"{"process":0,"type":"invoke","f":"write","value":"#;

@@ -208,8 +208,7 @@ mod tests {
     use crate::world::run_with_destroying_starts;
 
     /// Earlier versions emptied the log of a damaged state, and deleted the state.
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn starts_that_destroy_the_last_state_or_the_last_logs_are_found() {
         let setup = "plain,nodes=3,damage=2".parse().unwrap();
         let standard = SimulationOptions::standard(0);

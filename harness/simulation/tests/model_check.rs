@@ -19,36 +19,32 @@ fn scope_is_valid(name: &str) {
     assert!(report.exhausted || report.states >= 1_000_000, "{report}");
 }
 
-#[test]
-#[ignore = "full tier: add `-- --ignored`"]
+#[test_tiers::tier(full)]
 fn a_leader_change_between_a_write_and_a_read_is_linearizable_at_full_size() {
     scope_is_valid("leader-change");
 }
 
-#[test]
-#[ignore = "full tier: add `-- --ignored`"]
+#[test_tiers::tier(full)]
 fn power_loss_of_any_unsynced_suffix_is_linearizable_at_full_size() {
     scope_is_valid("power-loss");
 }
 
-#[test]
-#[ignore = "full tier: add `-- --ignored`"]
+#[test_tiers::tier(full)]
 fn two_leaders_duplicates_and_a_crash_are_linearizable_at_full_size() {
     scope_is_valid("everything");
 }
 
-#[test]
-#[ignore = "full tier: add `-- --ignored`"]
+#[test_tiers::tier(full)]
 fn a_leader_that_got_its_state_as_a_snapshot_is_linearizable_at_full_size() {
     scope_is_valid("snapshot");
 }
 
-#[test]
-#[ignore = "full tier: add `-- --ignored`"]
+#[test_tiers::tier(full)]
 fn power_loss_between_any_steps_of_a_snapshot_is_survived_at_full_size() {
     scope_is_valid("snapshot-power-loss");
 }
 
+#[test_tiers::tier(quick = 5_000, ci = 100_000)]
 fn the_first_states_of_every_scope_are_valid(states: usize) {
     for scope in SCOPES {
         let report = model_check(&(scope.options)(None), Limits { states, ..LIMITS });
@@ -57,10 +53,7 @@ fn the_first_states_of_every_scope_are_valid(states: usize) {
     }
 }
 
-test_tiers::in_tiers!(the_first_states_of_every_scope_are_valid, quick: 5_000, ci: 100_000);
-
-#[test]
-#[ignore = "full tier: add `-- --ignored`"]
+#[test_tiers::tier(full)]
 fn nodes_with_one_fingerprint_behave_alike_at_full_size() {
     for scope in SCOPES {
         let options = ModelOptions { memory: Memory::Verify, ..(scope.options)(None) };
@@ -84,38 +77,32 @@ mod planted {
         assert!(broken, "{} does not break `{property}`\n{report}", bug.name());
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn local_reads_break_linearizability() {
         breaks(Bug::LocalReads, "leader-change", "linearizable");
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn early_ack_breaks_linearizability() {
         breaks(Bug::EarlyAck, "everything", "linearizable");
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn lease_reads_break_linearizability() {
         breaks(Bug::LeaseReads, "everything", "linearizable");
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn a_reused_read_context_breaks_linearizability() {
         breaks(Bug::ReusedReadContext, "everything", "linearizable");
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn an_ignored_snapshot_breaks_linearizability() {
         breaks(Bug::SnapshotIgnored, "snapshot", "linearizable");
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn a_missing_fsync_makes_a_restarted_replica_panic() {
         breaks(Bug::MissingFsync, "power-loss", "no replica panics");
     }

@@ -16,6 +16,7 @@ fn plain(seed: u64) -> SimulationOptions {
     SimulationOptions { setup: SetupSpec::plain(), ..SimulationOptions::standard(seed) }
 }
 
+#[test_tiers::tier(quick = 5, ci = 50, full = 1_000)]
 fn storms_are_valid(seeds: u64) {
     let summary = run_seeds(0..seeds, &plain(0), 2);
     assert_eq!(summary.findings, 0, "{summary}");
@@ -25,18 +26,14 @@ fn storms_are_valid(seeds: u64) {
     assert!(summary.runs_with_crash >= seeds * 9 / 10, "{summary}");
 }
 
-test_tiers::in_tiers!(storms_are_valid, quick: 5, ci: 50, full: 1_000);
-
+#[test_tiers::tier(quick = 4, ci = 30)]
 fn random_setups_are_valid(seeds: u64) {
     let summary = run_seeds(0..seeds, &SimulationOptions::standard(0), 2);
     assert_eq!(summary.findings, 0, "{summary}");
     assert!(summary.coverage.completed() >= 100 * seeds, "{summary}");
 }
 
-test_tiers::in_tiers!(random_setups_are_valid, quick: 4, ci: 30);
-
-#[test]
-#[ignore = "full tier: add `-- --ignored`"]
+#[test_tiers::tier(full)]
 fn any_way_to_set_up_and_use_the_store_is_valid_at_full_size() {
     let summary = run_seeds(0..200, &SimulationOptions::standard(0), 2);
     assert_eq!(summary.findings, 0, "{summary}");
@@ -51,17 +48,15 @@ fn with_damage(seed: u64) -> SimulationOptions {
     SimulationOptions { setup, ..SimulationOptions::standard(seed) }
 }
 
+#[test_tiers::tier(quick = 4, ci = 40)]
 fn damaged_files_and_torn_writes_are_repaired(seeds: u64) {
     let summary = run_seeds(0..seeds, &with_damage(0), 2);
     assert_eq!(summary.findings, 0, "{summary}");
     assert!(summary.coverage.completed() >= 25 * seeds, "{summary}");
 }
 
-test_tiers::in_tiers!(damaged_files_and_torn_writes_are_repaired, quick: 4, ci: 40);
-
 /// In these runs the only copy of an entry is on a node that keeps no log in memory.
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn a_peer_without_memory_for_its_log_answers_a_repair() {
     let without_memory = "plain,nodes=3,damage=2,log-memory=0";
     for (seed, setup) in [(0, without_memory), (2943, "damage=2"), (2976, "damage=2")] {
@@ -75,8 +70,7 @@ fn a_peer_without_memory_for_its_log_answers_a_repair() {
     }
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn damage_on_several_nodes_loses_no_write_that_has_a_copy() {
     let setup = "plain,nodes=3,damage=2".parse().expect("it is a setup");
     let options = SimulationOptions { setup, trace: TraceMode::Text, ..with_damage(0) };
@@ -90,8 +84,7 @@ fn damage_on_several_nodes_loses_no_write_that_has_a_copy() {
     assert_eq!(unseen, [""; 0]);
 }
 
-#[test]
-#[ignore = "full tier: add `-- --ignored`"]
+#[test_tiers::tier(full)]
 fn damage_on_several_nodes_is_survived_in_any_setup_at_full_size() {
     let setup = "lost-disks=0,damage=2".parse().expect("it is a setup");
     let summary = run_seeds(0..500, &SimulationOptions { setup, ..with_damage(0) }, 2);
@@ -173,8 +166,7 @@ fn the_same_seed_gives_the_same_trace_in_two_processes() {
     assert!(trace.lines().count() > 10_000);
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn different_seeds_give_different_traces() {
     let one = run(&SimulationOptions::standard(1));
     let two = run(&SimulationOptions::standard(2));
@@ -217,8 +209,7 @@ mod planted {
         panic!("{} was not found in {seeds} seeds", bug.name());
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn trust_in_a_damaged_or_missing_log_is_found_in_the_history() {
         for bug in [Bug::TrustLogEnd, Bug::TrustMissingLog] {
             let options = |seed| SimulationOptions {
@@ -233,50 +224,42 @@ mod planted {
         }
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn snapshot_ignored_is_found_in_the_history() {
         is_found(Bug::SnapshotIgnored, 300);
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn restore_without_clear_is_found_in_the_states() {
         breaks(Bug::RestoreWithoutClear, "equal-states", 300);
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn unconfirmed_keep_alives_are_found_by_the_holders_of_leases() {
         breaks(Bug::KeepAliveUnconfirmed, "lease-kept", 300);
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn self_double_count_is_found_in_the_history() {
         is_found(Bug::SelfDoubleCount, 300);
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn log_key_order_is_found_in_the_history() {
         is_found(Bug::LogKeyOrder, 300);
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn double_vote_is_found_in_the_history() {
         is_found(Bug::DoubleVote, 300);
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn double_vote_is_found_in_the_votes() {
         breaks(Bug::DoubleVote, "one-vote-a-term", 300);
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn unchecked_error_is_found_in_the_history() {
         is_found(Bug::UncheckedError, 300);
     }
@@ -286,44 +269,37 @@ mod planted {
         is_found(Bug::LocalReads, 300);
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn early_ack_is_found_in_the_history() {
         is_found(Bug::EarlyAck, 300);
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn volatile_log_is_found_in_the_history() {
         is_found(Bug::VolatileLog, 300);
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn missing_fsync_is_found_in_the_history() {
         is_found(Bug::MissingFsync, 300);
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn retry_twice_is_found_in_the_history() {
         is_found(Bug::RetryTwice, 300);
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn reused_read_context_is_found_in_the_history() {
         is_found(Bug::ReusedReadContext, 300);
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn lease_reads_is_found_in_the_history() {
         is_found(Bug::LeaseReads, 300);
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn read_before_apply_is_found_in_the_history() {
         is_found(Bug::ReadBeforeApply, 300);
     }

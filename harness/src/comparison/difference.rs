@@ -415,8 +415,7 @@ pub(super) mod tests {
         comparison.rows.iter().find(|row| row.name == name).unwrap().difference
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn twice_the_latency_is_seen_and_the_same_is_not() {
         let a = group("a", &[10, 11, 10], "250");
         let b = group("b", &[20, 21, 22], "250");
@@ -431,8 +430,7 @@ pub(super) mod tests {
         assert!(same.unlike.is_empty());
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn a_system_that_serves_less_or_wrongly_is_never_better() {
         let a = group("a", &[10, 10], "250");
         let mut refusing = group("b", &[5, 5], "250");
@@ -447,8 +445,7 @@ pub(super) mod tests {
         assert!(p99.contains("not served") && p99.ends_with("B is worse"), "{p99}");
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn an_outage_that_was_cut_short_can_be_worse_but_not_better() {
         let exact = group("a", &[10], "250");
         let cut_at = |ms| {
@@ -463,8 +460,7 @@ pub(super) mod tests {
         assert_eq!(failover(&early, &exact), Difference::NotMeasured);
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn real_runs_regress_only_in_turns_and_beyond_the_margin() {
         let in_turns = |ms| {
             let mut side = group("any", &[ms; 5], "250");
@@ -522,8 +518,7 @@ pub(super) mod tests {
         assert_eq!(found(&comparison, "longest time without a success"), Difference::NotMeasured);
     }
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn a_group_without_operations_is_no_evidence() {
         let full = group("a", &[10], "250");
         assert!(compare_groups(&full, &full).has_evidence());

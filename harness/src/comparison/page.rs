@@ -137,8 +137,7 @@ mod tests {
     use crate::comparison::difference::compare_groups;
     use crate::comparison::difference::tests::group;
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn values_never_become_markup_and_nothing_is_fetched() {
         let a = group("<script>alert(1)</script>", &[10, 11], "<b>");
         let page = render(&compare_groups(&a, &group("b", &[20, 22], "250")));

@@ -125,8 +125,7 @@ mod tests {
     use crate::comparison::difference::compare_groups;
     use crate::comparison::difference::tests::group;
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn a_change_is_told_with_its_uncertainty() {
         let comparison =
             compare_groups(&group("before", &[10, 10], "250"), &group("after", &[20, 20], "250"));

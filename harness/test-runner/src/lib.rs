@@ -8,8 +8,10 @@
 //!
 //! A test that forgets a [`Requirement`] therefore fails on the machine of its author too. Each test
 //! has a process of its own with one thread, so it may fork, and no file that it has open for
-//! writing leaks into the children of another test.
+//! writing leaks into the children of another test. Real-time tests and CPU-heavy tests never run
+//! at the same time.
 
+mod group;
 mod hiding;
 mod probe;
 mod program;
@@ -26,6 +28,7 @@ use std::time::{Duration, Instant};
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 use nix::sys::signal::{SigHandler, SigSet, Signal, signal};
 
+use group::Group;
 pub use requirement::{Requirement, ordinary_user};
 
 /// The first argument of the process of one test. Its name and a temporary folder follow.
@@ -39,37 +42,49 @@ const QUICK_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 const TIMEOUT: Duration = Duration::from_secs(30 * 60);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A test, which fails by a panic.
+/// A test, which fails by a panic. The constructor names its tier (see the crate `test-tiers`). It
+/// gets its requirements from the machine, and nothing else.
 pub struct Test {
     name: String,
     requirements: BTreeSet<Requirement>,
     is_quick: bool,
+    group: Group,
     body: Box<dyn FnOnce()>,
 }
 
 impl Test {
-    /// A test that gets these things from the machine, and no others.
-    pub fn new(name: &str, requirements: &[Requirement], body: impl FnOnce() + 'static) -> Test {
+    /// A test of the quick tier.
+    pub fn quick(name: &str, requirements: &[Requirement], body: impl FnOnce() + 'static) -> Test {
+        // A sealed world skips all waiting, so it keeps a core busy.
+        let is_sealed = requirements.contains(&Requirement::SealedWorld);
         Test {
             name: name.to_owned(),
             requirements: requirement::with_implied(requirements),
             is_quick: true,
+            group: if is_sealed { Group::CpuHeavy } else { Group::RealTime },
             body: Box::new(body),
         }
     }
 
-    pub fn name(&self) -> &str {
-        &self.name
+    /// A test of the ci tier.
+    pub fn ci(name: &str, requirements: &[Requirement], body: impl FnOnce() + 'static) -> Test {
+        Test { is_quick: false, ..Test::quick(name, requirements, body) }
     }
 
-    /// Takes the test out of the quick tier; see the crate `test-tiers`.
-    pub fn ci(self) -> Test {
-        Test { is_quick: false, ..self }
+    /// A test of the full tier. `::full_size` is appended to its name.
+    pub fn full(name: &str, requirements: &[Requirement], body: impl FnOnce() + 'static) -> Test {
+        Test::ci(&format!("{name}::full_size"), requirements, body)
     }
 
-    /// Moves the test to the full tier.
-    pub fn full_size(self) -> Test {
-        Test { name: format!("{}::full_size", self.name), ..self.ci() }
+    /// Marks a test that keeps the cores busy without a sealed world, such as a benchmark.
+    pub fn cpu_heavy(self) -> Test {
+        Test { group: Group::CpuHeavy, ..self }
+    }
+
+    /// Marks a test that makes real runs beside a few short sealed ones, so that the real runs get
+    /// idle cores.
+    pub fn real_time(self) -> Test {
+        Test { group: Group::RealTime, ..self }
     }
 }
 
@@ -101,7 +116,9 @@ fn reset_signals() {
     SigSet::empty().thread_set_mask().expect("an empty mask is valid");
 }
 
-fn run_all(tests: Vec<Test>, per_core: usize) -> ! {
+fn run_all(mut tests: Vec<Test>, per_core: usize) -> ! {
+    // Cores are idle while one group waits for the other to end. Sorted, that happens only once.
+    tests.sort_by_key(|test| test.group);
     let mut names = BTreeSet::new();
     for test in &tests {
         assert!(names.insert(&test.name), "two tests are called {}", test.name);
@@ -112,12 +129,13 @@ fn run_all(tests: Vec<Test>, per_core: usize) -> ! {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     arguments.test_threads.get_or_insert((per_core * cores).min(THREADS_MAX));
     let shows_output = arguments.nocapture;
-    let trial = |Test { name, requirements, is_quick, .. }| {
+    let trial = |Test { name, requirements, is_quick, group, .. }| {
         let timeout = if is_quick { QUICK_TIMEOUT } else { TIMEOUT };
         let trial = Trial::ignorable_test(name.clone(), move || {
             if let Some(missing) = requirement::first_missing(&requirements) {
                 return skip::record(&name, &missing).map(|()| Completion::ignored());
             }
+            let _turn = group.wait_for_turn();
             let began = Instant::now();
             let result = run_in_child(&name, shows_output, timeout);
             if reports_time {

@@ -1,6 +1,9 @@
 //! Tests of the runner. With the variable `SAMPLES` this program has other tests, which it watches.
 
+use std::fs::{self, File};
+use std::io::Write;
 use std::process::{Command, Output};
+use std::time::{Duration, Instant};
 
 use nix::sys::signal::{SigHandler, SigSet, Signal, raise, signal};
 use platform::capability::Capability;
@@ -14,28 +17,33 @@ fn main() {
 
 fn samples() -> Vec<Test> {
     vec![
-        Test::new("panics", &[], || panic!("on purpose")),
-        Test::new("aborts", &[], || std::process::abort()),
-        Test::new("forgets_its_requirement", &[], || drop(Python.path())),
-        Test::new("hangs_up", &[], || raise(Signal::SIGHUP).expect("it is a signal")),
-        Test::new("tier::small", &[], || ()),
-        Test::new("tier::medium", &[], || ()).ci(),
-        Test::new("tier::large", &[], || ()).full_size(),
-        Test::new("needs_consul", &[Consul], || panic!("it was not skipped")),
+        Test::quick("panics", &[], || panic!("on purpose")),
+        Test::quick("aborts", &[], || std::process::abort()),
+        Test::quick("forgets_its_requirement", &[], || drop(Python.path())),
+        Test::quick("hangs_up", &[], || raise(Signal::SIGHUP).expect("it is a signal")),
+        Test::quick("tier::small", &[], || ()),
+        Test::ci("tier::medium", &[], || ()),
+        Test::full("tier::large", &[], || ()),
+        Test::quick("group::heavy_1", &[], || log_run("heavy")).cpu_heavy(),
+        Test::quick("group::real_1", &[], || log_run("real")),
+        Test::quick("group::heavy_2", &[], || log_run("heavy")).cpu_heavy(),
+        Test::quick("group::real_2", &[], || log_run("real")),
+        Test::quick("needs_consul", &[Consul], || panic!("it was not skipped")),
     ]
 }
 
 fn tests() -> Vec<Test> {
     vec![
-        Test::new("a_failure_is_reported_with_its_cause", &[], a_failure_is_reported),
-        Test::new("each_test_runs_in_one_tier", &[], each_test_runs_in_one_tier),
-        Test::new("signals_are_not_inherited", &[], signals_are_not_inherited),
-        Test::new("a_skip_names_its_remedy", &[], a_skip_names_its_remedy),
-        Test::new("an_undeclared_program_is_hidden", &[], an_undeclared_program_is_hidden),
-        Test::new("a_declared_program_is_found", &[Python], a_declared_program_is_found),
-        Test::new("undeclared_capabilities_are_hidden", &[], || has(&[])),
-        Test::new("undeclared_fuse_is_hidden::root", &[Root, Namespaces], || has(&[Namespaces])),
-        Test::new("declared_capabilities_work", &[Fuse, Clocks], || {
+        Test::quick("a_failure_is_reported_with_its_cause", &[], a_failure_is_reported),
+        Test::quick("each_test_runs_in_one_tier", &[], each_test_runs_in_one_tier),
+        Test::quick("groups_take_turns", &[], groups_take_turns),
+        Test::quick("signals_are_not_inherited", &[], signals_are_not_inherited),
+        Test::quick("a_skip_names_its_remedy", &[], a_skip_names_its_remedy),
+        Test::quick("an_undeclared_program_is_hidden", &[], an_undeclared_program_is_hidden),
+        Test::quick("a_declared_program_is_found", &[Python], a_declared_program_is_found),
+        Test::quick("undeclared_capabilities_are_hidden", &[], || has(&[])),
+        Test::quick("undeclared_fuse_is_hidden::root", &[Root, Namespaces], || has(&[Namespaces])),
+        Test::quick("declared_capabilities_work", &[Fuse, Clocks], || {
             has(&[Namespaces, Fuse, Clocks]);
         }),
     ]
@@ -79,6 +87,28 @@ fn each_test_runs_in_one_tier() {
         assert!(stderr.contains(&format!("test tier::{name}")), "{stderr}");
         assert_eq!(stderr.contains("slower tiers: 2; add"), name == "small", "{stderr}");
     }
+}
+
+/// Logs the start and the end of a sample. It ends once both samples of its group have started.
+fn log_run(group: &str) {
+    let mut log = File::options().append(true).create(true).open("log").expect("it opens");
+    log.write_all(format!("{group} ").as_bytes()).expect("the folder is ours");
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while fs::read_to_string("log").expect("it exists").matches(group).count() < 2 {
+        assert!(Instant::now() < deadline, "the tests of a group do not run in parallel");
+        std::thread::yield_now();
+    }
+    log.write_all(b"end ").expect("the folder is ours");
+}
+
+fn groups_take_turns() {
+    let folder = tempfile::tempdir().expect("/tmp is writable");
+    std::env::set_current_dir(&folder).expect("it exists");
+    // There is a thread for each sample, so only the groups keep them apart.
+    let output = run_samples(&["group::", "--test-threads=4"], "0");
+    assert!(output.status.success(), "{output:?}");
+    let log = fs::read_to_string("log").expect("the samples wrote it");
+    assert!(log.contains("real real end end") && log.contains("heavy heavy end end"), "{log}");
 }
 
 fn signals_are_not_inherited() {

@@ -8,12 +8,12 @@ use crate::binary::TestFolder;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new(
+        Test::ci(
             "again::a_scenario_is_run_replayed_and_compared",
             &[],
             a_scenario_is_run_replayed_and_compared,
         ),
-        Test::new("again::a_scenario_that_cannot_be_run", &[], a_scenario_that_cannot_be_run),
+        Test::quick("again::a_scenario_that_cannot_be_run", &[], a_scenario_that_cannot_be_run),
     ]
 }
 

@@ -8,8 +8,8 @@ use crate::binary::TestFolder;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new("answers::lists_doctor_help_and_version", &[], lists_doctor_help_and_version),
-        Test::new(
+        Test::quick("answers::lists_doctor_help_and_version", &[], lists_doctor_help_and_version),
+        Test::quick(
             "answers::a_reader_that_goes_away_is_no_failure",
             &[],
             a_reader_that_goes_away_is_no_failure,

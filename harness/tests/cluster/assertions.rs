@@ -11,30 +11,30 @@ use crate::binary::TestFolder;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new("assertions::a_violation_survives_a_kill", &[Namespaces, Python], || {
+        Test::ci("assertions::a_violation_survives_a_kill", &[Namespaces, Python], || {
             survives("real", "kill")
         }),
-        Test::new(
+        Test::ci(
             "assertions::a_violation_survives_a_sealed_power_loss",
             &[SealedWorld, Python],
             || survives("sealed", "power-loss"),
         ),
-        Test::new(
+        Test::ci(
             "assertions::those_that_hold_are_a_valid_check",
             &[Namespaces, Python],
             those_that_hold_are_a_valid_check,
         ),
-        Test::new(
+        Test::ci(
             "assertions::a_search_has_a_finding_for_each",
             &[SealedWorld, Python],
             a_search_has_a_finding_for_each,
         ),
-        Test::new(
+        Test::ci(
             "assertions::a_search_counts_its_preflight",
             &[Namespaces, Python],
             a_search_counts_its_preflight,
         ),
-        Test::new(
+        Test::ci(
             "assertions::a_search_ends_if_nodes_do_not_start",
             &[Namespaces, Python],
             a_search_ends_if_nodes_do_not_start,

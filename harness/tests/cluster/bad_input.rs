@@ -11,17 +11,17 @@ use crate::binary::TestFolder;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new("bad_input::options_of_a_run", &[], options_of_a_run),
-        Test::new("bad_input::histories", &[], histories),
-        Test::new(
+        Test::quick("bad_input::options_of_a_run", &[], options_of_a_run),
+        Test::quick("bad_input::histories", &[], histories),
+        Test::quick(
             "bad_input::a_folder_that_cannot_be_written",
             &[OrdinaryUser],
             a_folder_that_cannot_be_written,
         ),
-        Test::new("bad_input::a_dead_node_is_quoted_namespaces", &[Namespaces], || {
+        Test::quick("bad_input::a_dead_node_is_quoted_namespaces", &[Namespaces], || {
             a_dead_node_is_quoted("namespaces")
         }),
-        Test::new("bad_input::a_dead_node_is_quoted_loopback", &[], || {
+        Test::quick("bad_input::a_dead_node_is_quoted_loopback", &[], || {
             a_dead_node_is_quoted("loopback")
         }),
     ]

@@ -10,10 +10,11 @@ use crate::binary::TestFolder;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new("bench::the_store_alone", &[], the_store_alone),
-        Test::new("bench::beside_etcd", &[Etcd], beside_etcd),
-        Test::new("bench::another_server_beside_the_store", &[], another_server_beside_the_store),
-        Test::new("bench::without_etcd_there_is_a_hint", &[], without_etcd_there_is_a_hint),
+        Test::ci("bench::the_store_alone", &[], the_store_alone).cpu_heavy(),
+        Test::ci("bench::beside_etcd", &[Etcd], beside_etcd).cpu_heavy(),
+        Test::ci("bench::another_server_beside_the_store", &[], another_server_beside_the_store)
+            .cpu_heavy(),
+        Test::quick("bench::without_etcd_there_is_a_hint", &[], without_etcd_there_is_a_hint),
     ]
 }
 

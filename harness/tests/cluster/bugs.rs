@@ -7,33 +7,33 @@ use crate::binary::TestFolder;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new(
+        Test::quick(
             "bugs::local_reads_are_found_and_explained",
             &[],
             local_reads_are_found_and_explained,
         ),
-        Test::new(
+        Test::ci(
             "bugs::a_keep_alive_without_effect_is_found",
             &[],
             a_keep_alive_without_effect_is_found,
         ),
-        Test::new("bugs::a_gap_in_a_watch_is_found", &[], a_gap_in_a_watch_is_found),
-        Test::new(
+        Test::ci("bugs::a_gap_in_a_watch_is_found", &[], a_gap_in_a_watch_is_found),
+        Test::ci(
             "bugs::local_reads_out_of_order_are_found",
             &[],
             local_reads_out_of_order_are_found,
         ),
-        Test::new(
+        Test::ci(
             "bugs::a_proved_violation_ends_the_run",
             &[Namespaces],
             a_proved_violation_ends_the_run,
         ),
-        Test::new(
+        Test::ci(
             "bugs::a_shrunk_scenario_fails_with_its_bug_only",
             &[],
             a_shrunk_scenario_fails_with_its_bug_only,
         ),
-        Test::new(
+        Test::ci(
             "bugs::a_voter_that_refuses_a_new_member_is_found",
             &[Namespaces],
             a_voter_that_refuses_a_new_member_is_found,

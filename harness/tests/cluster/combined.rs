@@ -7,12 +7,12 @@ use crate::binary::TestFolder;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new(
-            "combined::similar_workloads_keep_apart",
+        Test::ci("combined::similar_workloads_keep_apart", &[SealedWorld], similar_ones_keep_apart),
+        Test::quick(
+            "combined::a_violation_names_its_workload",
             &[SealedWorld],
-            similar_ones_keep_apart,
+            a_violation_is_named,
         ),
-        Test::new("combined::a_violation_names_its_workload", &[SealedWorld], a_violation_is_named),
     ]
 }
 

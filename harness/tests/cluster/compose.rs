@@ -13,27 +13,30 @@ use crate::project::IS_SET_UP;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new(
+        Test::ci(
             "compose::a_file_means_the_same_in_both_worlds",
             &[OrdinaryUser, SealedWorld],
             a_file_means_the_same_in_both_worlds,
-        ),
-        Test::new(
+        )
+        .real_time(),
+        Test::ci(
             "compose::root_can_change_its_user",
             &[Root, SealedWorld, Fuse],
             root_can_change_its_user,
-        ),
-        Test::new(
+        )
+        .real_time(),
+        Test::ci(
             "compose::an_ordinary_user_starts_as_the_owner_of_the_volume",
             &[OrdinaryUser, SealedWorld],
             an_ordinary_user_starts_as_the_owner_of_the_volume,
-        ),
-        Test::new(
+        )
+        .real_time(),
+        Test::ci(
             "compose::test_commands_give_verdicts_and_findings",
             &[OrdinaryUser, SealedWorld],
             test_commands_give_verdicts_and_findings,
         ),
-        Test::new(
+        Test::ci(
             "compose::a_load_of_its_own_needs_assertions",
             &[OrdinaryUser, SealedWorld],
             a_load_of_its_own_needs_assertions,

@@ -14,45 +14,49 @@ use crate::project::{IS_SET_UP, Project, WEB, assertion, load, service};
 pub(crate) fn tests() -> Vec<Test> {
     const USUAL: &[test_runner::Requirement] = &[OrdinaryUser, SealedWorld, Busybox];
     vec![
-        Test::new(
+        Test::ci(
             "containers::the_probes_print_what_an_engine_gives",
             &[Root, SealedWorld, Busybox, DockerCompose],
             the_probes_print_what_an_engine_gives,
-        ),
-        Test::new(
+        )
+        .real_time(),
+        Test::ci(
             "containers::the_example_of_the_readme_loses_money",
             &[SealedWorld, Busybox, DockerCompose, Redis],
             the_example_of_the_readme_loses_money,
         ),
-        Test::new(
+        Test::ci(
             "containers::no_file_has_the_value_of_a_variable",
             &[SealedWorld, Busybox, DockerCompose],
             no_file_has_the_value_of_a_variable,
         ),
-        Test::new("containers::all_replicas_get_requests", USUAL, all_replicas_get_requests),
-        Test::new(
+        Test::ci("containers::all_replicas_get_requests", USUAL, all_replicas_get_requests)
+            .real_time(),
+        Test::ci(
             "containers::no_verdict_guesses_whether_a_service_may_end",
             USUAL,
             no_verdict_guesses_whether_a_service_may_end,
         ),
-        Test::new(
+        Test::ci(
             "containers::a_name_holds_only_in_its_network",
             USUAL,
             a_name_holds_only_in_its_network,
         ),
-        Test::new("containers::the_keys_of_a_process_hold", USUAL, the_keys_of_a_process_hold),
-        Test::new(
+        Test::ci("containers::the_keys_of_a_process_hold", USUAL, the_keys_of_a_process_hold)
+            .real_time(),
+        Test::ci(
             "containers::a_load_that_reports_once_must_keep_working",
             USUAL,
             a_load_that_reports_once_must_keep_working,
         ),
-        Test::new("containers::a_service_must_stay_up", USUAL, a_service_must_stay_up),
-        Test::new(
+        Test::ci("containers::a_service_must_stay_up", USUAL, a_service_must_stay_up),
+        Test::ci(
             "containers::a_power_loss_reaches_a_shared_volume",
             &[OrdinaryUser, SealedWorld, Busybox, Fuse],
             a_power_loss_reaches_a_shared_volume,
-        ),
-        Test::new(
+        )
+        .real_time(),
+        Test::ci(
             "containers::a_fault_that_misses_data_does_not_count",
             USUAL,
             a_fault_that_misses_data_does_not_count,

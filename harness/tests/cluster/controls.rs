@@ -8,10 +8,10 @@ use crate::doctor::{ADAPTER, CLIENT, Edit, STORE, check, edited_example, parts};
 use crate::nights::text;
 
 pub(crate) fn tests() -> Vec<Test> {
-    let test = |name: &str, test: fn()| Test::new(&format!("controls::{name}"), &[Python], test);
+    let test = |name: &str, test: fn()| Test::ci(&format!("controls::{name}"), &[Python], test);
     vec![
         test("data_beside_the_data_folder_is_named", data_beside_the_data_folder),
-        Test::new("controls::data_in_tmp_is_named", &[Python, Namespaces], data_in_tmp),
+        Test::ci("controls::data_in_tmp_is_named", &[Python, Namespaces], data_in_tmp),
         test("a_client_that_answers_alone_is_named", a_client_that_answers_alone),
         test("a_model_that_accepts_everything_is_named", a_model_that_accepts_everything),
         test("the_cluster_is_formed_again_and_clients_get_the_output", the_cluster_is_formed_again),

@@ -13,13 +13,13 @@ use crate::nights::json;
 
 pub(crate) fn tests() -> Vec<Test> {
     let test =
-        |name: &str, test: fn()| Test::new(&format!("costs::{name}"), &[SealedWorld, Python], test);
+        |name: &str, test: fn()| Test::ci(&format!("costs::{name}"), &[SealedWorld, Python], test);
     vec![
         test("a_sealed_run_counts_exactly", a_sealed_run_counts_exactly),
-        test("a_warm_up_is_left_out", a_warm_up_is_left_out).ci(),
-        test("cpu_time_has_children_and_restarts", cpu_time_has_children_and_restarts).ci(),
-        test("nights_notice_each_cost", nights_notice_each_cost).ci(),
-        test("turns_need_no_earlier_night", turns_need_no_earlier_night).ci(),
+        test("a_warm_up_is_left_out", a_warm_up_is_left_out),
+        test("cpu_time_has_children_and_restarts", cpu_time_has_children_and_restarts),
+        test("nights_notice_each_cost", nights_notice_each_cost),
+        test("turns_need_no_earlier_night", turns_need_no_earlier_night),
     ]
 }
 

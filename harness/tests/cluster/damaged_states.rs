@@ -7,14 +7,14 @@ use crate::binary::TestFolder;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new("damaged_states::a_majority_is_repaired", &[Fuse], || {
+        Test::ci("damaged_states::a_majority_is_repaired", &[Fuse], || {
             a_majority_is_repaired(REAL)
         }),
-        Test::new("damaged_states::a_sealed_majority_is_repaired", &[SealedWorld], || {
+        Test::ci("damaged_states::a_sealed_majority_is_repaired", &[SealedWorld], || {
             a_majority_is_repaired(SEALED);
         }),
-        Test::new("damaged_states::the_last_copy_stays", &[Fuse], || the_last_copy_stays(REAL)),
-        Test::new("damaged_states::the_last_sealed_copy_stays", &[SealedWorld], || {
+        Test::ci("damaged_states::the_last_copy_stays", &[Fuse], || the_last_copy_stays(REAL)),
+        Test::ci("damaged_states::the_last_sealed_copy_stays", &[SealedWorld], || {
             the_last_copy_stays(SEALED);
         }),
     ]

@@ -7,7 +7,7 @@ use crate::binary::TestFolder;
 use crate::sealed::run_scenario;
 
 pub(crate) fn tests() -> Vec<Test> {
-    vec![Test::new(
+    vec![Test::ci(
         "debugging::gdb_sees_a_stopped_node",
         &[SealedWorld, Etcd, Gdb],
         gdb_sees_a_stopped_node,

@@ -11,7 +11,7 @@ use crate::exit_codes::{expect, folder_with};
 
 pub(crate) fn tests() -> Vec<Test> {
     let sealed = |name: &str, test: fn()| {
-        Test::new(&format!("defaults::{name}"), &[Python, SealedWorld], test)
+        Test::ci(&format!("defaults::{name}"), &[Python, SealedWorld], test)
     };
     vec![
         sealed("the_rate_fits_the_system_and_is_repeated", the_rate_fits_the_system),
@@ -21,7 +21,7 @@ pub(crate) fn tests() -> Vec<Test> {
         sealed("a_run_of_a_search_ends_at_a_panic", a_run_of_a_search_ends_at_a_panic),
         sealed("an_exit_that_a_fault_excuses_ends_no_run", an_exit_that_a_fault_excuses),
         sealed("nodes_that_flood_each_other_hang", nodes_that_flood_each_other),
-        Test::new("defaults::doctor_names_what_is_wrong", &[Python, Namespaces], doctor),
+        Test::ci("defaults::doctor_names_what_is_wrong", &[Python, Namespaces], doctor),
     ]
 }
 

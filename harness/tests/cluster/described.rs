@@ -12,29 +12,29 @@ use crate::binary::{Ended, TestFolder};
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new(
+        Test::ci(
             "a_described_system_has_operators_and_clients_that_follow_its_leader",
             &[Namespaces],
             operators,
         ),
-        Test::new(
+        Test::quick(
             "a_workload_of_a_description_is_judged_by_its_model",
             &[Namespaces],
             own_workload,
         ),
-        Test::new("replicas_with_different_digests_are_invalid", &[Namespaces], digests),
-        Test::new(
+        Test::quick("replicas_with_different_digests_are_invalid", &[Namespaces], digests),
+        Test::ci(
             "a_transfer_that_changes_no_leader_is_not_confirmed",
             &[Namespaces],
             idle_transfer,
         ),
-        Test::new("a_cluster_whose_init_fails_does_not_start", &[Namespaces], failed_init),
-        Test::new(
+        Test::quick("a_cluster_whose_init_fails_does_not_start", &[Namespaces], failed_init),
+        Test::ci(
             "a_node_may_end_with_the_statuses_of_its_description_only",
             &[Namespaces],
             expected_exit,
         ),
-        Test::new("a_described_system_is_upgraded", &[Namespaces], upgrade),
+        Test::ci("a_described_system_is_upgraded", &[Namespaces], upgrade),
     ]
 }
 

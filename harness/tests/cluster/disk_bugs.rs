@@ -54,28 +54,24 @@ const CASES: &[Case] = &[
 ];
 
 pub(crate) fn tests() -> Vec<Test> {
-    vec![
-        Test::new(
+    let test = |case: &'static Case| {
+        let &(world, bug, ..) = case;
+        let requirement = if world == "sealed" { SealedWorld } else { Fuse };
+        Test::ci(&format!("disk_bugs::{world}::{bug}"), &[requirement], || find(case))
+    };
+    let others = [
+        Test::ci(
             "disk_bugs::a_race_around_a_sync_is_found",
             &[SealedWorld],
             a_race_around_a_sync_is_found,
         ),
-        Test::new("disk_bugs::crash_points_tear_writes", &[SealedWorld], crash_points_tear_writes),
-        Test::new("disk_bugs::sealed_peers_hear_nothing", &[SealedWorld], || {
+        Test::ci("disk_bugs::crash_points_tear_writes", &[SealedWorld], crash_points_tear_writes),
+        Test::ci("disk_bugs::sealed_peers_hear_nothing", &[SealedWorld], || {
             peers_hear_nothing("sealed")
         }),
-        Test::new("disk_bugs::real_peers_hear_nothing", &[Fuse], || peers_hear_nothing("real")),
-    ]
-}
-
-/// One test for each bug in each of its worlds.
-pub(crate) fn tests_of_cases() -> Vec<Test> {
-    let test = |case: &'static Case| {
-        let &(world, bug, ..) = case;
-        let requirement = if world == "sealed" { SealedWorld } else { Fuse };
-        Test::new(&format!("disk_bugs::{world}::{bug}"), &[requirement], || find(case))
-    };
-    CASES.iter().map(test).collect()
+        Test::ci("disk_bugs::real_peers_hear_nothing", &[Fuse], || peers_hear_nothing("real")),
+    ];
+    others.into_iter().chain(CASES.iter().map(test)).collect()
 }
 
 fn step(at: u32, length: u32, fault: &str, variant: &str) -> String {

@@ -9,44 +9,44 @@ use crate::binary::{Ended, TestFolder};
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new("doctor::the_example_works", &[Python], the_example_works),
-        Test::new("doctor::a_built_in_system_works", &[Namespaces], a_built_in_system_works),
-        Test::new(
+        Test::ci("doctor::the_example_works", &[Python], the_example_works),
+        Test::ci("doctor::a_built_in_system_works", &[Namespaces], a_built_in_system_works),
+        Test::quick(
             "doctor::mistakes_of_the_file_are_named",
             &[Python],
             mistakes_of_the_file_are_named,
         ),
-        Test::new(
+        Test::ci(
             "doctor::mistakes_of_the_start_are_named",
             &[Python],
             mistakes_of_the_start_are_named,
         ),
-        Test::new(
+        Test::ci(
             "doctor::mistakes_of_the_client_are_named",
             &[Python],
             mistakes_of_the_client_are_named,
         ),
-        Test::new(
+        Test::ci(
             "doctor::mistakes_of_operations_are_named",
             &[Python],
             mistakes_of_operations_are_named,
         ),
-        Test::new(
+        Test::ci(
             "doctor::mistakes_of_restarts_are_named",
             &[Python],
             mistakes_of_restarts_are_named,
         ),
-        Test::new(
+        Test::ci(
             "doctor::mistakes_of_commands_are_named",
             &[Python, Namespaces],
             mistakes_of_commands_are_named,
         ),
-        Test::new(
+        Test::ci(
             "doctor::defects_of_the_system_are_not_blamed_on_the_description",
             &[Python],
             defects_of_the_system_are_not_blamed_on_the_description,
         ),
-        Test::new(
+        Test::ci(
             "doctor::an_interrupted_doctor_reports_no_success",
             &[Python],
             an_interrupted_doctor_reports_no_success,

@@ -14,13 +14,13 @@ use crate::common::witness::{children, eventually};
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new("ended::outer_process_of_namespaces", &[Namespaces], || {
+        Test::ci("ended::outer_process_of_namespaces", &[Namespaces], || {
             killed("namespaces", outer)
         }),
-        Test::new("ended::inner_process_of_namespaces", &[Namespaces], || {
+        Test::ci("ended::inner_process_of_namespaces", &[Namespaces], || {
             killed("namespaces", inner)
         }),
-        Test::new("ended::process_of_loopback", &[], || killed("loopback", outer)),
+        Test::ci("ended::process_of_loopback", &[], || killed("loopback", outer)),
     ]
 }
 

@@ -7,32 +7,32 @@ use crate::events::{STORE, history, run};
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new(
+        Test::ci(
             "episodes::the_load_ends_once_a_node_is_down_for_good",
             &[SealedWorld, Etcd],
             the_load_ends_once_a_node_is_down_for_good,
         ),
-        Test::new(
+        Test::ci(
             "episodes::an_episode_can_wait_for_the_recovery",
             &[SealedWorld],
             an_episode_can_wait_for_the_recovery,
         ),
-        Test::new(
+        Test::ci(
             "episodes::a_run_that_stops_early_is_the_same_until_then",
             &[SealedWorld],
             a_run_that_stops_early_is_the_same_until_then,
         ),
-        Test::new(
+        Test::ci(
             "episodes::no_later_fault_cures_a_stuck_node",
             &[SealedWorld],
             no_later_fault_cures_a_stuck_node,
         ),
-        Test::new(
+        Test::ci(
             "episodes::a_step_may_be_missed_only_if_another_acts",
             &[SealedWorld],
             a_step_may_be_missed_only_if_another_acts,
         ),
-        Test::new(
+        Test::ci(
             "episodes::a_crash_of_all_includes_stalled_nodes",
             &[SealedWorld],
             a_crash_of_all_includes_stalled_nodes,

@@ -14,37 +14,36 @@ use crate::run_folder::RunFolder;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new(
+        Test::ci(
             "events::a_run_is_the_same_up_to_its_strike",
             &[SealedWorld, Etcd],
             a_run_is_the_same_up_to_its_strike,
         ),
-        Test::new(
+        Test::ci(
             "events::every_kind_of_event_begins_a_fault",
             &[SealedWorld],
             every_kind_of_event_begins_a_fault,
         ),
-        Test::new(
+        Test::ci(
             "events::a_step_that_cannot_work_says_why",
             &[SealedWorld],
             a_step_that_cannot_work_says_why,
         ),
-        Test::new("events::a_search_finds_a_short_window", &[SealedWorld], || {
+        Test::ci("events::a_search_finds_a_short_window", &[SealedWorld], || {
             search_short_window(3);
         }),
-        Test::new(
+        Test::full(
             "events::searches_aim_at_a_short_window",
             &[SealedWorld],
             searches_aim_at_a_short_window,
-        )
-        .full_size(),
-        Test::new("events::an_ending_shows_lost_data", &[SealedWorld], an_ending_shows_lost_data),
-        Test::new(
+        ),
+        Test::ci("events::an_ending_shows_lost_data", &[SealedWorld], an_ending_shows_lost_data),
+        Test::ci(
             "events::a_sealed_node_can_lose_a_folder",
             &[SealedWorld],
             a_sealed_node_can_lose_a_folder,
         ),
-        Test::new(
+        Test::ci(
             "events::each_node_leads_and_one_only_reads",
             &[SealedWorld],
             each_node_leads_and_one_only_reads,

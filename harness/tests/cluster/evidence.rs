@@ -18,7 +18,7 @@ const IN_BOTH_WORLDS: [(&str, InWorld); 4] = [
 ];
 
 pub(crate) fn tests() -> Vec<Test> {
-    let mut tests = vec![Test::new(
+    let mut tests = vec![Test::ci(
         "evidence::no_write_hides_the_loss_of_an_outage",
         &[Python, SealedWorld],
         no_write_hides_the_loss,
@@ -26,7 +26,7 @@ pub(crate) fn tests() -> Vec<Test> {
     for (name, test) in IN_BOTH_WORLDS {
         for (world, requirement) in [("sealed", SealedWorld), ("real", Fuse)] {
             let name = format!("evidence::{world}::{name}");
-            tests.push(Test::new(&name, &[Python, requirement], move || test(world)));
+            tests.push(Test::ci(&name, &[Python, requirement], move || test(world)));
         }
     }
     tests

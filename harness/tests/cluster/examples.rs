@@ -12,40 +12,37 @@ use crate::common::install;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new("examples::every_description_can_be_read", &[], every_description_can_be_read),
-        Test::new(
+        Test::quick("examples::every_description_can_be_read", &[], every_description_can_be_read),
+        Test::ci(
             "examples::a_concurrent_client_outlives_timeouts",
             &[Python],
             a_concurrent_client_outlives_timeouts,
         ),
-        Test::new(
+        Test::ci(
             "examples::a_maelstrom_program_is_judged",
             &[Python],
             a_maelstrom_program_is_judged,
         ),
-        Test::new(
+        Test::ci(
             "examples::a_maelstrom_counter_must_converge",
             &[],
             a_maelstrom_counter_must_converge,
         ),
-        Test::new(
+        Test::full(
             "examples::dqlite_is_valid_under_faults",
             &[SealedWorld, Dqlite, Python],
             dqlite_is_valid_under_faults,
-        )
-        .full_size(),
-        Test::new(
+        ),
+        Test::full(
             "examples::mongodb_loses_writes_with_w_1_only",
             &[Namespaces, MongoDb],
             mongodb_loses_writes_with_w_1_only,
-        )
-        .full_size(),
-        Test::new(
+        ),
+        Test::full(
             "examples::mongodb_is_valid_under_operators",
             &[Namespaces, Clocks, MongoDb],
             mongodb_is_valid_under_operators,
-        )
-        .full_size(),
+        ),
     ]
 }
 

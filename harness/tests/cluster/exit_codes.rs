@@ -13,7 +13,7 @@ use crate::nights::{json, text};
 
 pub(crate) fn tests() -> Vec<Test> {
     let sealed = |name: &str, test: fn()| {
-        Test::new(&format!("exit_codes::{name}"), &[Python, SealedWorld], test)
+        Test::ci(&format!("exit_codes::{name}"), &[Python, SealedWorld], test)
     };
     vec![
         sealed("a_violation_of_the_sealed_test_run_is_a_finding", violation_of_the_test_run),
@@ -24,11 +24,15 @@ pub(crate) fn tests() -> Vec<Test> {
         sealed("the_loss_of_an_old_key_is_seen", the_loss_of_an_old_key),
         sealed("no_write_hides_the_loss_of_the_last_restart", no_write_hides_the_loss),
         sealed("a_final_read_that_fails_is_no_recovery", a_final_read_that_fails),
-        sealed("a_client_that_crashes_is_unknown", a_client_that_crashes),
+        Test::quick(
+            "exit_codes::a_client_that_crashes_is_unknown",
+            &[Python, SealedWorld],
+            a_client_that_crashes,
+        ),
         sealed("changes_after_the_last_fault_prove_nothing", changes_after_the_last_fault),
         sealed("a_search_keeps_to_the_given_faults", a_search_keeps_to_the_given_faults),
-        Test::new("exit_codes::a_stopped_suite_repeats_the_cut_run", &[Python], a_stopped_suite),
-        Test::new("exit_codes::a_hangup_heals_the_faults", &[Python], a_hangup_heals_the_faults),
+        Test::ci("exit_codes::a_stopped_suite_repeats_the_cut_run", &[Python], a_stopped_suite),
+        Test::quick("exit_codes::a_hangup_heals_the_faults", &[Python], a_hangup_heals_the_faults),
     ]
 }
 

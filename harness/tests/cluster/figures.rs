@@ -11,16 +11,19 @@ use crate::binary::TestFolder;
 
 pub(crate) fn tests() -> Vec<Test> {
     let sealed = |name: &str, test: fn()| {
-        Test::new(&format!("figures::{name}"), &[SealedWorld, Python], test)
+        Test::ci(&format!("figures::{name}"), &[SealedWorld, Python], test)
     };
     vec![
         sealed("latency_is_the_scripted_delay", latency_is_the_scripted_delay),
         sealed("an_outage_of_writes_misses_its_limit", an_outage_of_writes_misses_its_limit),
         sealed("a_frozen_server_serves_nothing", a_frozen_server_serves_nothing),
-        sealed("recovery_counts_from_the_heal", recovery_counts_from_the_heal),
+        Test::quick(
+            "figures::recovery_counts_from_the_heal",
+            &[SealedWorld, Python],
+            recovery_counts_from_the_heal,
+        ),
         sealed("service_must_return_to_its_level", service_must_return_to_its_level),
-        sealed("the_timeout_does_not_shape_the_figures", the_timeout_does_not_shape_the_figures)
-            .ci(),
+        sealed("the_timeout_does_not_shape_the_figures", the_timeout_does_not_shape_the_figures),
     ]
 }
 

@@ -11,35 +11,32 @@ use crate::common::install;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new("first_steps::the_quick_start_works", &[], || {
+        Test::ci("first_steps::the_quick_start_works", &[], || {
             the_quick_start_works(Length::Shortened)
         }),
-        Test::new("first_steps::your_own_system_works", &[Python], || {
+        Test::ci("first_steps::your_own_system_works", &[Python], || {
             your_own_system_works(Length::Shortened)
         }),
-        Test::new("first_steps::the_tutorial_works", &[SealedWorld, Python], || {
+        Test::ci("first_steps::the_tutorial_works", &[SealedWorld, Python], || {
             the_tutorial_works("sealed")
         }),
-        Test::new("first_steps::the_tutorial_works_without_simulation", &[Python], || {
+        Test::full("first_steps::the_tutorial_works_without_simulation", &[Python], || {
             the_tutorial_works("real")
-        })
-        .full_size(),
-        Test::new("first_steps::init_overwrites_nothing", &[], init_overwrites_nothing),
-        Test::new("first_steps::the_client_in_go_works", &[Python, Go], || the_client_works("go")),
-        Test::new("first_steps::the_client_in_rust_works", &[Python], || the_client_works("rust")),
-        Test::new(
+        }),
+        Test::quick("first_steps::init_overwrites_nothing", &[], init_overwrites_nothing),
+        Test::ci("first_steps::the_client_in_go_works", &[Python, Go], || the_client_works("go")),
+        Test::ci("first_steps::the_client_in_rust_works", &[Python], || the_client_works("rust")),
+        Test::ci(
             "first_steps::printed_commands_of_run_work",
             &[SealedWorld],
             printed_commands_of_run_work,
         ),
-        Test::new("first_steps::the_quick_start_works_unchanged", &[], || {
+        Test::full("first_steps::the_quick_start_works_unchanged", &[], || {
             the_quick_start_works(Length::Unchanged)
-        })
-        .full_size(),
-        Test::new("first_steps::your_own_system_works_unchanged", &[Python], || {
+        }),
+        Test::full("first_steps::your_own_system_works_unchanged", &[Python], || {
             your_own_system_works(Length::Unchanged)
-        })
-        .full_size(),
+        }),
     ]
 }
 

@@ -7,10 +7,10 @@ use crate::binary::TestFolder;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new("held::commands_reach_the_nodes_namespaces", &[Namespaces], || {
+        Test::quick("held::commands_reach_the_nodes_namespaces", &[Namespaces], || {
             commands_reach_the_nodes("namespaces")
         }),
-        Test::new("held::commands_reach_the_nodes_loopback", &[], || {
+        Test::ci("held::commands_reach_the_nodes_loopback", &[], || {
             commands_reach_the_nodes("loopback")
         }),
     ]

@@ -15,37 +15,40 @@ use crate::run_folder::RunFolder;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new(
+        Test::ci(
             "images::the_settings_of_an_image_apply",
             &[OrdinaryUser, SealedWorld],
             the_settings_of_an_image_apply,
-        ),
-        Test::new(
+        )
+        .real_time(),
+        Test::quick(
             "images::files_are_written_into_the_container",
             &[OrdinaryUser, SealedWorld],
             files_are_written_into_the_container,
-        ),
-        Test::new(
+        )
+        .real_time(),
+        Test::ci(
             "images::a_volume_loses_what_was_not_synced",
             &[OrdinaryUser, SealedWorld, Fuse, Etcd],
             a_volume_loses_what_was_not_synced,
-        ),
-        Test::new(
+        )
+        .real_time(),
+        Test::ci(
             "images::data_outside_of_the_volumes_is_named",
             &[OrdinaryUser, SealedWorld],
             data_outside_of_the_volumes_is_named,
         ),
-        Test::new(
+        Test::ci(
             "images::a_replay_has_the_recorded_image",
             &[OrdinaryUser, SealedWorld],
             a_replay_has_the_recorded_image,
         ),
-        Test::new(
+        Test::ci(
             "images::a_name_is_exported_once",
             &[OrdinaryUser, Namespaces],
             a_name_is_exported_once,
         ),
-        Test::new(
+        Test::ci(
             "images::a_replay_enters_the_image_of_the_harness",
             &[OrdinaryUser, SealedWorld],
             a_replay_enters_the_image_of_the_harness,

@@ -13,23 +13,23 @@ use crate::common::witness;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new(
+        Test::ci(
             "interrupted::the_first_heals_saves_and_judges",
             &[Namespaces],
             the_first_heals_saves_and_judges,
         ),
-        Test::new(
+        Test::ci(
             "interrupted::the_first_frees_paused_clients",
             &[],
             the_first_frees_paused_clients,
         ),
-        Test::new("interrupted::the_second_ends_at_once_namespaces", &[Namespaces], || {
+        Test::ci("interrupted::the_second_ends_at_once_namespaces", &[Namespaces], || {
             second("namespaces")
         }),
-        Test::new("interrupted::the_second_ends_at_once_loopback", &[], || second("loopback")),
-        Test::new("interrupted::nohup_survives_its_terminal", &[], nohup_survives_its_terminal),
-        Test::new("interrupted::no_further_run_is_started", &[], no_further_run_is_started),
-        Test::new(
+        Test::ci("interrupted::the_second_ends_at_once_loopback", &[], || second("loopback")),
+        Test::ci("interrupted::nohup_survives_its_terminal", &[], nohup_survives_its_terminal),
+        Test::ci("interrupted::no_further_run_is_started", &[], no_further_run_is_started),
+        Test::ci(
             "interrupted::a_search_ends_although_a_run_hangs",
             &[],
             a_search_ends_although_a_run_hangs,

@@ -113,9 +113,12 @@ pub(crate) fn tests() -> Vec<Test> {
         let &(name, _, options, ..) = case;
         let moves_clocks = options.contains(&CLOCKS);
         let requirements = if moves_clocks { &[Namespaces, Clocks][..] } else { &[Namespaces] };
-        Test::new(&format!("lies::{name}"), requirements, || run(case))
+        let is_quick =
+            matches!(name, "an_honest_system_passes_every_check" | "no_write_is_unknown");
+        let in_tier = if is_quick { Test::quick } else { Test::ci };
+        in_tier(&format!("lies::{name}"), requirements, || run(case))
     };
-    let doctor = Test::new("lies::doctor_awaits_late_elements", &[Namespaces], || {
+    let doctor = Test::ci("lies::doctor_awaits_late_elements", &[Namespaces], || {
         let dir = with_description("gossips", "promises.set = 'set-full'");
         // The control fails, because the client of this mock answers without its nodes.
         let ended = dir.expect_run(1, &["doctor", "--adapter=liar.toml"]);

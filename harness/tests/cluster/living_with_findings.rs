@@ -11,7 +11,7 @@ use crate::binary::{Ended, TestFolder};
 use crate::common::install;
 
 pub(crate) fn tests() -> Vec<Test> {
-    let test = |name, body: fn()| Test::new(name, &[SealedWorld, Python], body);
+    let test = |name, body: fn()| Test::ci(name, &[SealedWorld, Python], body);
     vec![
         test("living_with_findings::a_finding_arrives_small", a_finding_arrives_small),
         test(
@@ -40,7 +40,7 @@ pub(crate) fn tests() -> Vec<Test> {
             "living_with_findings::a_setting_that_never_starts_fails",
             a_setting_that_never_starts_fails,
         ),
-        Test::new(
+        Test::ci(
             "living_with_findings::digests_of_a_running_cluster_count",
             &[Python],
             digests_of_a_running_cluster_count,

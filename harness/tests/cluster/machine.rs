@@ -14,10 +14,10 @@ pub(crate) fn tests() -> Vec<Test> {
     const REAL: &[Requirement] = &[OrdinaryUser, Namespaces, Fuse];
     const SEALED: &[Requirement] = &[OrdinaryUser, SealedWorld];
     vec![
-        Test::new("machine::real", REAL, || probe("real", Origin::Machine)),
-        Test::new("machine::sealed", SEALED, || probe("sealed", Origin::Machine)),
-        Test::new("machine::real_image", REAL, || probe("real", Origin::Image)),
-        Test::new("machine::sealed_image", SEALED, || probe("sealed", Origin::Image)),
+        Test::ci("machine::real", REAL, || probe("real", Origin::Machine)),
+        Test::ci("machine::sealed", SEALED, || probe("sealed", Origin::Machine)),
+        Test::ci("machine::real_image", REAL, || probe("real", Origin::Image)),
+        Test::ci("machine::sealed_image", SEALED, || probe("sealed", Origin::Image)),
     ]
 }
 

@@ -54,7 +54,6 @@ mod program_name;
 mod project;
 mod protocols;
 mod published_bugs;
-mod quick;
 mod reruns;
 mod run_folder;
 mod running_damage;
@@ -85,8 +84,6 @@ fn main() {
     }
 }
 
-/// Sealed runs and benchmarks keep the cores busy, so they do not start among the runs whose
-/// verdicts depend on real time.
 fn tests() -> Vec<test_runner::Test> {
     let tests = [
         lies::tests(),
@@ -141,7 +138,6 @@ fn tests() -> Vec<test_runner::Test> {
         shards::tests(),
         exit_codes::tests(),
         evidence::tests(),
-        disk_bugs::tests_of_cases(),
     ];
-    quick::assign_tiers(tests.into_iter().flatten().collect())
+    tests.into_iter().flatten().collect()
 }

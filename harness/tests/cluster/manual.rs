@@ -14,15 +14,14 @@ use crate::first_steps::{CHECKOUT, Installed, exit_code};
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new("manual::every_link_has_a_target", &[], every_link_has_a_target),
-        Test::new("manual::every_hint_names_a_page", &[], every_hint_names_a_page),
-        Test::new("manual::every_page_is_in_the_book", &[], every_page_is_in_the_book),
-        Test::new(
+        Test::quick("manual::every_link_has_a_target", &[], every_link_has_a_target),
+        Test::quick("manual::every_hint_names_a_page", &[], every_hint_names_a_page),
+        Test::quick("manual::every_page_is_in_the_book", &[], every_page_is_in_the_book),
+        Test::full(
             "manual::the_guides_work",
             &[Namespaces, SealedWorld, Python, Etcd],
             the_guides_work,
-        )
-        .full_size(),
+        ),
     ]
 }
 

@@ -8,9 +8,9 @@ use crate::binary::TestFolder;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new("named_faults::act_in_a_sealed_world", &[SealedWorld], || act("sealed")),
-        Test::new("named_faults::act_in_the_real_world", &[Namespaces, Fuse], || act("real")),
-        Test::new("named_faults::are_drawn", &[SealedWorld], are_drawn),
+        Test::ci("named_faults::act_in_a_sealed_world", &[SealedWorld], || act("sealed")),
+        Test::ci("named_faults::act_in_the_real_world", &[Namespaces, Fuse], || act("real")),
+        Test::ci("named_faults::are_drawn", &[SealedWorld], are_drawn),
     ]
 }
 

@@ -11,18 +11,18 @@ use crate::binary::TestFolder;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new(
+        Test::ci(
             "nights::a_search_tries_earlier_findings_again",
             &[Fuse, Clocks],
             a_search_tries_earlier_findings_again,
         ),
-        Test::new("nights::a_failure_outlasts_later_nights", &[], a_failure_outlasts_later_nights),
-        Test::new(
+        Test::ci("nights::a_failure_outlasts_later_nights", &[], a_failure_outlasts_later_nights),
+        Test::ci(
             "nights::slow_elections_are_a_regression",
             &[SealedWorld],
             slow_elections_are_a_regression,
         ),
-        Test::new("nights::other_files_are_never_removed", &[], other_files_are_never_removed),
+        Test::quick("nights::other_files_are_never_removed", &[], other_files_are_never_removed),
     ]
 }
 

@@ -11,10 +11,10 @@ use crate::nights::{reachable, text};
 
 pub(crate) fn tests() -> Vec<Test> {
     let sealed = |name: &str, test: fn()| {
-        Test::new(&format!("one_judge::{name}"), &[Python, SealedWorld], test)
+        Test::ci(&format!("one_judge::{name}"), &[Python, SealedWorld], test)
     };
     // The runner hides the namespaces from these tests.
-    let real = |name: &str, test: fn()| Test::new(&format!("one_judge::{name}"), &[Python], test);
+    let real = |name: &str, test: fn()| Test::ci(&format!("one_judge::{name}"), &[Python], test);
     vec![
         sealed("every_source_has_the_same_row_for_a_crash", every_source_has_the_same_row),
         sealed("every_source_has_controls", every_source_has_controls),

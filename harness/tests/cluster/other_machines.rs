@@ -21,7 +21,7 @@ pub(crate) fn tests() -> Vec<Test> {
     ];
     let test = |(name, script)| {
         let needs = &[OrdinaryUser, Namespaces, Fuse, SealedWorld, Python];
-        Test::new(&format!("other_machines::{name}"), needs, move || run(script))
+        Test::ci(&format!("other_machines::{name}"), needs, move || run(script))
     };
     scripts.map(test).into()
 }

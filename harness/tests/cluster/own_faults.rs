@@ -9,9 +9,9 @@ use crate::doctor::edited_example;
 pub(crate) fn tests() -> Vec<Test> {
     let python = &[SealedWorld, Python];
     vec![
-        Test::new("own_faults::commands_act_and_replay", python, commands_act_and_replay),
-        Test::new("own_faults::a_wrong_command_never_acts", python, a_wrong_command_never_acts),
-        Test::new(
+        Test::ci("own_faults::commands_act_and_replay", python, commands_act_and_replay),
+        Test::ci("own_faults::a_wrong_command_never_acts", python, a_wrong_command_never_acts),
+        Test::ci(
             "own_faults::etcd_crashes_while_it_defragments",
             &[SealedWorld, Etcd],
             etcd_crashes_while_it_defragments,

@@ -11,17 +11,17 @@ use crate::first_steps::{CHECKOUT, Installed};
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new(
+        Test::quick(
             "program_name::manuals_have_the_installed_name",
             &[],
             manuals_have_the_installed_name,
         ),
-        Test::new(
+        Test::ci(
             "program_name::help_and_hints_have_the_installed_name",
             &[],
             help_and_hints_have_the_installed_name,
         ),
-        Test::new(
+        Test::ci(
             "program_name::no_source_has_a_fixed_program_name",
             &[],
             no_source_has_a_fixed_program_name,

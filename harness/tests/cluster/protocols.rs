@@ -9,17 +9,17 @@ use crate::binary::{Ended, TestFolder};
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new(
+        Test::ci(
             "a_described_redis_that_syncs_its_writes_is_valid",
             &[Namespaces, Redis],
             durable_redis,
         ),
-        Test::new(
+        Test::ci(
             "a_described_redis_without_a_log_loses_writes",
             &[Namespaces, Redis],
             forgetful_redis,
         ),
-        Test::new(
+        Test::ci(
             "a_nats_that_does_not_recover_is_asked_for_its_reason",
             &[SealedWorld, Nats],
             nats_with_a_full_disk,

@@ -17,8 +17,8 @@ const SEEDS_MAX: u64 = 8;
 pub(crate) fn tests() -> Vec<Test> {
     let tests = BUGS.iter().map(|bug| {
         let name = format!("published_bugs::{}_is_shown", bug.name.replace('-', "_"));
-        let test = Test::new(&name, &[SealedWorld], || is_shown(bug.name));
-        if IN_CI.contains(&bug.name) { test } else { test.full_size() }
+        let in_tier = if IN_CI.contains(&bug.name) { Test::ci } else { Test::full };
+        in_tier(&name, &[SealedWorld], || is_shown(bug.name))
     });
     tests.collect()
 }

@@ -12,21 +12,21 @@ use crate::sealed::run_scenario;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new("reruns::jobs_do_not_change_why", &[SealedWorld], || {
+        Test::ci("reruns::jobs_do_not_change_why", &[SealedWorld], || {
             jobs_do_not_change(LOSS, "why --futures 2", 0)
         }),
-        Test::new("reruns::jobs_do_not_change_shrink", &[SealedWorld], || {
+        Test::ci("reruns::jobs_do_not_change_shrink", &[SealedWorld], || {
             jobs_do_not_change(LOSS, "shrink --times 2", 0)
         }),
-        Test::new("reruns::jobs_do_not_change_crash_points", &[SealedWorld], || {
+        Test::ci("reruns::jobs_do_not_change_crash_points", &[SealedWorld], || {
             jobs_do_not_change(UNSYNCED, "crash-points", 1)
         }),
-        Test::new(
+        Test::ci(
             "reruns::an_adapter_that_moved_is_replaced",
             &[SealedWorld, Python],
             an_adapter_that_moved_is_replaced,
         ),
-        Test::new("reruns::no_run_outlives_its_search", &[SealedWorld], no_run_outlives_its_search),
+        Test::ci("reruns::no_run_outlives_its_search", &[SealedWorld], no_run_outlives_its_search),
     ]
 }
 

@@ -8,17 +8,22 @@ use test_runner::Test;
 use crate::binary::{Ended, TestFolder};
 
 pub(crate) fn tests() -> Vec<Test> {
-    let in_world = |(world, requirement)| {
-        let test = |name: &str, body: fn(&str)| {
-            let name = format!("running_damage::{world}::{name}");
-            Test::new(&name, &[Python, requirement], move || body(world))
-        };
-        [
-            test("an_unchecked_read_is_found", an_unchecked_read_is_found),
-            test("a_node_may_exit", a_node_may_exit),
-        ]
-    };
-    [("real", Fuse), ("sealed", SealedWorld)].into_iter().flat_map(in_world).collect()
+    vec![
+        Test::ci("running_damage::real::an_unchecked_read_is_found", &[Python, Fuse], || {
+            an_unchecked_read_is_found("real")
+        }),
+        Test::quick(
+            "running_damage::sealed::an_unchecked_read_is_found",
+            &[Python, SealedWorld],
+            || an_unchecked_read_is_found("sealed"),
+        ),
+        Test::ci("running_damage::real::a_node_may_exit", &[Python, Fuse], || {
+            a_node_may_exit("real")
+        }),
+        Test::ci("running_damage::sealed::a_node_may_exit", &[Python, SealedWorld], || {
+            a_node_may_exit("sealed")
+        }),
+    ]
 }
 
 /// Damages the first node, which leads and has this switch of `flawed.py`.

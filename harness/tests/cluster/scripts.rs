@@ -12,35 +12,36 @@ use crate::common::install;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new(
+        Test::quick(
             "scripts::a_failed_night_goes_on_and_is_packed",
             &[],
             a_failed_night_goes_on_and_is_packed,
         ),
-        Test::new("scripts::shards_travel_as_archives", &[], shards_travel_as_archives),
-        Test::new("scripts::a_budget_must_fit_into_a_job", &[], a_budget_must_fit_into_a_job),
-        Test::new("scripts::a_tag_must_match_the_version", &[], a_tag_must_match_the_version),
-        Test::new(
+        Test::quick("scripts::shards_travel_as_archives", &[], shards_travel_as_archives),
+        Test::quick("scripts::each_ci_test_is_in_one_shard", &[], each_ci_test_is_in_one_shard),
+        Test::quick("scripts::a_budget_must_fit_into_a_job", &[], a_budget_must_fit_into_a_job),
+        Test::quick("scripts::a_tag_must_match_the_version", &[], a_tag_must_match_the_version),
+        Test::quick(
             "scripts::the_history_has_records_and_no_runs",
             &[],
             the_history_has_records_and_no_runs,
         ),
-        Test::new(
+        Test::quick(
             "scripts::a_rerun_replaces_only_its_own_night",
             &[],
             a_rerun_replaces_only_its_own_night,
         ),
-        Test::new(
+        Test::quick(
             "scripts::the_history_is_not_overwritten_by_mistake",
             &[],
             the_history_is_not_overwritten_by_mistake,
         ),
-        Test::new(
+        Test::quick(
             "scripts::only_a_night_without_doubt_is_the_last_good",
             &[],
             only_a_night_without_doubt_is_the_last_good,
         ),
-        Test::new(
+        Test::quick(
             "scripts::the_last_attempt_of_each_shard_is_merged",
             &[],
             the_last_attempt_of_each_shard_is_merged,
@@ -93,6 +94,35 @@ fn a_failed_night_goes_on_and_is_packed() {
     for (fails, code) in [("hunt", 1), ("sealed-check", 1), ("", 0)] {
         script(&dir, &[".ci/nightly", "run"], &[("FAILS", fails)]).assert_code(code);
     }
+}
+
+/// This test program, but it lists the tests that it would run.
+const LISTS_TESTS: &str = r#"#!/bin/sh
+case "$*" in *--list*) ;; *) set -- "$@" --list ;; esac
+exec "$PROGRAM" "$@"
+"#;
+
+fn each_ci_test_is_in_one_shard() {
+    let dir = TestFolder::new();
+    fs::create_dir(dir.path().join("deps")).expect("the folder is ours");
+    fs::write(dir.path().join("mock.sh"), LISTS_TESTS).expect("the folder is ours");
+    install(&dir.path().join("mock.sh"), &dir.path().join("deps/mock"));
+    let program = std::env::current_exe().expect("a running program has a path");
+    let tests_of = |shard: &str| {
+        let line = [".ci/timed", "--program", "./deps/mock", "--ignored", "--skip", "full_size"];
+        let ended =
+            script(&dir, &line, &[("TEST_SHARD", shard), ("PROGRAM", &program.to_string_lossy())]);
+        ended.assert_code(0);
+        Vec::from_iter(ended.stdout.lines().map(str::to_owned))
+    };
+    let workflow = include_str!("../../../.github/workflows/ci.yml");
+    let shards = workflow.lines().find_map(|line| line.trim().strip_prefix("shard: ["));
+    let shards = shards.expect("the workflow has shards").trim_end_matches(']').split(", ");
+    let (mut in_shards, mut in_tier) = (Vec::from_iter(shards.flat_map(tests_of)), tests_of(""));
+    in_shards.sort();
+    in_tier.sort();
+    assert!(in_tier.len() > 100, "{in_tier:?}");
+    assert_eq!(in_shards, in_tier);
 }
 
 fn shards_travel_as_archives() {

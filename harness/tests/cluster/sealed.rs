@@ -11,89 +11,89 @@ use crate::run_folder::RunFolder;
 /// The longest tests come first, so that none runs alone at the end.
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new(
+        Test::ci(
             "sealed::a_violation_is_explained_and_shrunk",
             &[SealedWorld],
             a_violation_is_explained_and_shrunk,
         ),
-        Test::new("sealed::a_search_is_continued", &[SealedWorld, Etcd], a_search_is_continued),
-        Test::new(
+        Test::ci("sealed::a_search_is_continued", &[SealedWorld, Etcd], a_search_is_continued),
+        Test::ci(
             "sealed::a_crash_point_is_found_and_repeated",
             &[SealedWorld],
             a_crash_point_is_found_and_repeated,
         ),
-        Test::new(
+        Test::ci(
             "sealed::a_run_is_repeated_byte_for_byte",
             &[SealedWorld],
             a_run_is_repeated_byte_for_byte,
         ),
-        Test::new("sealed::a_leak_is_found_and_named", &[SealedWorld], a_leak_is_found_and_named),
-        Test::new(
+        Test::ci("sealed::a_leak_is_found_and_named", &[SealedWorld], a_leak_is_found_and_named),
+        Test::quick(
             "sealed::what_does_not_work_there_is_refused",
             &[],
             what_does_not_work_there_is_refused,
         ),
-        Test::new(
+        Test::ci(
             "sealed::disks_fail_as_in_the_real_world",
             &[SealedWorld],
             disks_fail_as_in_the_real_world,
         ),
-        Test::new(
+        Test::ci(
             "sealed::packets_fail_as_in_the_real_world",
             &[SealedWorld],
             packets_fail_as_in_the_real_world,
         ),
-        Test::new(
+        Test::ci(
             "sealed::drawn_runs_side_by_side_repeat",
             &[SealedWorld],
             drawn_runs_side_by_side_repeat,
         ),
-        Test::new(
+        Test::ci(
             "sealed::etcd_is_compacted_and_compared",
             &[SealedWorld, Etcd],
             etcd_is_compacted_and_compared,
         ),
-        Test::new(
+        Test::ci(
             "sealed::a_killed_leader_of_etcd_needs_a_snapshot",
             &[SealedWorld, Etcd],
             a_killed_leader_of_etcd_needs_a_snapshot,
         ),
-        Test::new(
+        Test::ci(
             "sealed::a_blocked_repair_lets_other_faults_heal",
             &[SealedWorld],
             a_blocked_repair_lets_other_faults_heal,
         ),
-        Test::new(
+        Test::ci(
             "sealed::etcd_may_panic_on_a_full_disk",
             &[SealedWorld, Etcd],
             etcd_may_panic_on_a_full_disk,
         ),
-        Test::new(
+        Test::ci(
             "sealed::etcd_shows_every_fault_of_clocks",
             &[SealedWorld, Etcd],
             etcd_shows_every_fault_of_clocks,
         ),
-        Test::new(
+        Test::ci(
             "sealed::a_member_of_etcd_is_replaced",
             &[SealedWorld, Etcd],
             a_member_of_etcd_is_replaced,
         ),
-        Test::new(
+        Test::ci(
             "sealed::a_node_may_give_up_on_its_disk_late",
             &[SealedWorld],
             a_node_may_give_up_on_its_disk_late,
         ),
-        Test::new(
+        Test::ci(
             "sealed::a_wiped_node_returns_to_an_added_group",
             &[SealedWorld],
             a_wiped_node_returns_to_an_added_group,
         ),
-        Test::new(
+        Test::ci(
             "sealed::clients_of_etcd_campaign",
             &[SealedWorld, Etcd],
             clients_of_etcd_campaign,
         ),
-        Test::new(
+        Test::ci(
             "sealed::open_watches_and_pages_outlast_faults",
             &[SealedWorld],
             open_watches_and_pages_outlast_faults,

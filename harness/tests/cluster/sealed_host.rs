@@ -13,33 +13,31 @@ use crate::sealed::run_scenario;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new(
+        Test::ci(
             "sealed_host::a_replay_names_what_has_changed",
             &[SealedWorld, Python],
             a_replay_names_what_has_changed,
         ),
-        Test::new(
+        Test::ci(
             "sealed_host::a_failed_start_is_explained",
             &[SealedWorld, Python],
             a_failed_start_is_explained,
         ),
-        Test::new(
+        Test::ci(
             "sealed_host::a_file_at_rest_is_damaged",
             &[SealedWorld],
             a_file_at_rest_is_damaged,
         ),
-        Test::new(
+        Test::full(
             "sealed_host::mongodb_repeats_under_faults",
             &[SealedWorld, MongoDb],
             mongodb_repeats_under_faults,
-        )
-        .full_size(),
-        Test::new(
+        ),
+        Test::full(
             "sealed_host::consul_repeats_under_faults",
             &[SealedWorld, Consul],
             consul_repeats_under_faults,
-        )
-        .full_size(),
+        ),
     ]
 }
 

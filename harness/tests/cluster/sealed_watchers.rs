@@ -13,13 +13,13 @@ const SECOND: u64 = 1_000_000_000;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new("sealed_watchers::the_store_is_watched_cheaply", &[SealedWorld], || {
+        Test::ci("sealed_watchers::the_store_is_watched_cheaply", &[SealedWorld], || {
             is_watched_cheaply("store")
         }),
-        Test::new("sealed_watchers::etcd_is_watched_cheaply", &[SealedWorld, Etcd], || {
+        Test::ci("sealed_watchers::etcd_is_watched_cheaply", &[SealedWorld, Etcd], || {
             is_watched_cheaply("etcd")
         }),
-        Test::new("sealed_watchers::a_restart_is_seen", &[SealedWorld], a_restart_is_seen),
+        Test::ci("sealed_watchers::a_restart_is_seen", &[SealedWorld], a_restart_is_seen),
     ]
 }
 

@@ -11,23 +11,24 @@ use crate::images::{CLIENT, expect, latest};
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new(
+        Test::quick(
             "services::start_in_order_and_know_each_other",
             &[SealedWorld],
             start_in_order_and_know_each_other,
-        ),
-        Test::new(
+        )
+        .real_time(),
+        Test::ci(
             "services::faults_stay_within_a_service",
             &[SealedWorld],
             faults_stay_within_a_service,
         ),
-        Test::new(
+        Test::ci(
             "services::every_service_must_start_and_recover",
             &[SealedWorld],
             every_service_must_start_and_recover,
         ),
-        Test::new("services::mistakes_are_named", &[Namespaces], mistakes_are_named),
-        Test::new("services::doctor_makes_its_controls", &[Namespaces], doctor_makes_its_controls),
+        Test::ci("services::mistakes_are_named", &[Namespaces], mistakes_are_named),
+        Test::ci("services::doctor_makes_its_controls", &[Namespaces], doctor_makes_its_controls),
     ]
 }
 

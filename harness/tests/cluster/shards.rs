@@ -15,13 +15,13 @@ use crate::nights::{json, reachable, text};
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new(
+        Test::ci(
             "shards::a_night_passes_only_with_every_shard",
             &[SealedWorld],
             a_night_passes_only_with_every_shard,
         ),
-        Test::new("shards::a_stopped_shard_continues", &[SealedWorld], a_stopped_shard_continues),
-        Test::new(
+        Test::ci("shards::a_stopped_shard_continues", &[SealedWorld], a_stopped_shard_continues),
+        Test::ci(
             "shards::searches_share_findings_and_knowledge",
             &[SealedWorld],
             searches_share_findings_and_knowledge,

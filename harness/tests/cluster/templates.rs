@@ -11,17 +11,17 @@ use crate::project::{IS_SET_UP, Project, WEB, assertion, load, service};
 
 pub(crate) fn tests() -> Vec<Test> {
     let test = |name: &str, run: fn()| {
-        Test::new(&format!("templates::{name}"), &[OrdinaryUser, SealedWorld, Busybox], run)
+        Test::ci(&format!("templates::{name}"), &[OrdinaryUser, SealedWorld, Busybox], run)
     };
     vec![
         test("a_run_needs_its_final_check", a_run_needs_its_final_check),
-        test("a_run_needs_an_accepted_connection", a_run_needs_an_accepted_connection),
+        test("a_run_needs_an_accepted_connection", a_run_needs_an_accepted_connection).real_time(),
         test("a_search_needs_a_load_that_arrives", a_search_needs_a_load_that_arrives),
         test("no_command_is_left_out_silently", no_command_is_left_out_silently),
         test("figures_count_only_commands", figures_count_only_commands),
         test("doctor_runs_each_command", doctor_runs_each_command),
-        test("no_assertion_vanishes", no_assertion_vanishes),
-        test("a_command_can_stop_the_faults", a_command_can_stop_the_faults),
+        test("no_assertion_vanishes", no_assertion_vanishes).real_time(),
+        test("a_command_can_stop_the_faults", a_command_can_stop_the_faults).real_time(),
         test("the_load_waits_for_the_set_up", the_load_waits_for_the_set_up),
     ]
 }

@@ -9,8 +9,8 @@ use crate::binary::TestFolder;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new("upgrades::every_node_changes_its_program", &[], every_node_changes_its_program),
-        Test::new("upgrades::the_same_program_is_no_upgrade", &[], the_same_program_is_no_upgrade),
+        Test::ci("upgrades::every_node_changes_its_program", &[], every_node_changes_its_program),
+        Test::ci("upgrades::the_same_program_is_no_upgrade", &[], the_same_program_is_no_upgrade),
     ]
 }
 

@@ -10,24 +10,24 @@ use crate::binary::TestFolder;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new(
+        Test::quick(
             "valid_runs::a_partition_leaves_all_files",
             &[Namespaces],
             a_partition_leaves_all_files,
         ),
-        Test::new(
+        Test::ci(
             "valid_runs::kill_pause_and_partition_have_evidence",
             &[Namespaces],
             kill_pause_and_partition_have_evidence,
         ),
-        Test::new("valid_runs::iptables_and_json", &[Iptables], iptables_and_json),
-        Test::new("valid_runs::loopback_and_quiet", &[], loopback_and_quiet),
-        Test::new(
+        Test::ci("valid_runs::iptables_and_json", &[Iptables], iptables_and_json),
+        Test::ci("valid_runs::loopback_and_quiet", &[], loopback_and_quiet),
+        Test::ci(
             "valid_runs::an_ordinary_user_is_enough",
             &[OrdinaryUser, Namespaces],
             an_ordinary_user_is_enough,
         ),
-        Test::new("valid_runs::two_runs_at_once", &[Namespaces], two_runs_at_once),
+        Test::ci("valid_runs::two_runs_at_once", &[Namespaces], two_runs_at_once),
     ]
 }
 

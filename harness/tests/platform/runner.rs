@@ -56,7 +56,7 @@ pub(crate) fn tests() -> Vec<Test> {
     let for_each_user = |case: &'static Case| {
         [("root", Root), ("ordinary", OrdinaryUser)].map(|(user, requirement)| {
             let requirements = [case.requirements, &[requirement]].concat();
-            Test::new(&format!("{}::{user}", case.name), &requirements, || run_case(case))
+            Test::quick(&format!("{}::{user}", case.name), &requirements, || run_case(case))
         })
     };
     CASES.iter().flat_map(for_each_user).collect()

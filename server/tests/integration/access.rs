@@ -342,15 +342,15 @@ async fn walk(nodes: u64, peer_port: PeerPort) {
 }
 
 /// One of the two nodes forwards the operations that it admits.
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn every_route_on_every_port_needs_its_role() {
     walk(2, PeerPort::Shared).await;
     walk(2, PeerPort::Own).await;
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_single_node_without_credentials_for_peers_admits_no_peer() {
     walk(1, PeerPort::Shared).await;
     walk(1, PeerPort::Own).await;

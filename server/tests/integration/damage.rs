@@ -97,32 +97,32 @@ async fn a_flipped_bit_in_the_last_record_is_repaired() {
     is_survived(flip_last_record).await;
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn zeros_up_to_the_end_of_the_file_are_repaired() {
     is_survived(|data| change_log_end(data, |bytes, place| bytes[place - 200..].fill(0))).await;
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_log_without_its_head_is_set_aside_and_repaired() {
     is_survived(|data| change_log_end(data, |bytes, _| bytes[20] ^= 1)).await;
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_missing_log_is_repaired() {
     is_survived(|data| fs::remove_dir_all(data.join("log")).unwrap()).await;
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_missing_state_is_repaired() {
     is_survived(|data| fs::remove_dir_all(data.join("state")).unwrap()).await;
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_state_without_its_tables_is_repaired() {
     is_survived(|data| {
         let tables = files_ending(&data.join("state/0/1"), ".sst");
@@ -131,8 +131,8 @@ async fn a_state_without_its_tables_is_repaired() {
     .await;
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_state_without_its_manifest_is_repaired() {
     is_survived(|data| {
         let state = data.join("state/0/1");
@@ -143,8 +143,8 @@ async fn a_state_without_its_manifest_is_repaired() {
 }
 
 /// A directory of an earlier release has no promises either.
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn missing_promises_and_a_missing_map_are_written_again() {
     is_survived(|data| {
         ["promises", "shards"].iter().for_each(|name| fs::remove_file(data.join(name)).unwrap());
@@ -168,8 +168,8 @@ async fn a_node_without_peers_refuses_a_damaged_last_record() {
     assert!(error.contains("the log is damaged") && error.contains("hint: "), "{error}");
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn verify_names_a_damaged_last_record_and_recover_asks_before_it_is_lost() {
     let mut cluster = Cluster::start(1, Kind::Rocksdb).await;
     cluster.client(1).put("key", "old").await.unwrap();

@@ -40,9 +40,6 @@ fn every_test_that_is_named_exists() {
         .filter(|name| {
             let (module, test) = name.split_once("::").unwrap();
             let source = fs::read_to_string(source(repository, module)).unwrap_or_default();
-            if source.contains(&format!("in_tiers!({test},")) {
-                return false;
-            }
             let test = source.find(&format!("fn {test}("));
             // An attribute stands before it: it is no helper.
             !test.is_some_and(|at| source[..at].lines().rev().take(4).any(is_attribute))

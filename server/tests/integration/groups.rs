@@ -51,14 +51,14 @@ async fn remains(cluster: &Cluster, node: u64, group: u32, migration: u64) -> us
     }
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn groups_are_added_under_load_and_nothing_is_lost() {
     add_groups_under_load(PAUSE).await;
 }
 
+#[test_tiers::tier(full)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "full tier: add `-- --ignored`"]
 async fn groups_are_added_under_load_and_nothing_is_lost_at_full_size() {
     add_groups_under_load(Duration::ZERO).await;
 }
@@ -95,8 +95,8 @@ async fn add_groups_under_load(pause: Duration) {
     assert_eq!(used.keys().copied().collect::<Vec<_>>(), [0, 1, 2], "{used:?}");
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn the_addition_goes_on_under_other_leaders() {
     let mut cluster = Cluster::start(3, Kind::Memory).await;
     // Many pages, so that leaders change in the middle.
@@ -260,8 +260,8 @@ async fn a_node_that_was_started_with_other_shards_is_refused() {
 }
 
 #[cfg(feature = "rocksdb")]
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn an_added_group_survives_restarts_also_in_the_middle() {
     let mut cluster = Cluster::start(3, Kind::Rocksdb).await;
     let load = Load::start(&cluster).await;
@@ -368,8 +368,8 @@ async fn writes_that_wait_for_a_handover_do_not_fill_the_log() {
 }
 
 /// Most members of the new group go: keys stay where they are, and the group is abandoned.
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_group_that_loses_its_majority_gets_no_keys() {
     let mut cluster = Cluster::start_sharded(8, Kind::Memory, 2).await;
     let leader = cluster.leader().await;

@@ -55,8 +55,8 @@ async fn assert_serves(client: &mut Client, address: &str, keys: &[String], dire
     assert_eq!(code, 0, "{out}{err}");
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn an_addition_that_cannot_be_cancelled_any_more_is_completed_beyond_the_quota() {
     let directory = tempfile::tempdir().unwrap();
     let (_process, address, mut client) = start(&directory.path().join("data")).await;
@@ -73,8 +73,8 @@ async fn an_addition_that_cannot_be_cancelled_any_more_is_completed_beyond_the_q
     assert_serves(&mut client, &address, &keys, directory.path()).await;
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn an_addition_without_room_for_the_keys_of_one_group_does_not_begin() {
     let directory = tempfile::tempdir().unwrap();
     let (_process, address, mut client) = start(&directory.path().join("data")).await;

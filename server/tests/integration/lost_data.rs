@@ -195,15 +195,15 @@ async fn one_command_is_for_all_groups(storage: Kind) {
     load.judge(&cluster).await;
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn one_command_brings_a_node_back_into_every_group() {
     one_command_is_for_all_groups(Kind::Memory).await;
 }
 
 #[cfg(feature = "rocksdb")]
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn one_command_brings_a_node_with_a_new_disk_back_into_every_group() {
     one_command_is_for_all_groups(Kind::Rocksdb).await;
 }

@@ -37,8 +37,8 @@ async fn list(client: &mut Client, page_keys: u32, mode: ReadMode) -> Vec<Bytes>
 }
 
 /// Six nodes have five replicas of each group, so that some nodes lack a group.
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn every_node_lists_the_keys_of_all_groups_in_order() {
     let cluster = Cluster::start_sharded_with(6, Kind::Memory, 3, with_http).await;
     let keys = fill(&cluster, 50).await;
@@ -68,14 +68,14 @@ async fn every_node_lists_the_keys_of_all_groups_in_order() {
     assert_eq!((out.lines().count(), code), (52, 0), "{out}{err}");
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn no_key_is_missed_or_listed_twice_while_groups_are_added() {
     scan_while_groups_are_added(2 * PAUSE).await;
 }
 
+#[test_tiers::tier(full)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "full tier: add `-- --ignored`"]
 async fn no_key_is_missed_or_listed_twice_while_groups_are_added_at_full_size() {
     scan_while_groups_are_added(Duration::ZERO).await;
 }

@@ -55,8 +55,8 @@ async fn write_through(cluster: &Cluster, node: u64, key: &str) {
     .await;
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_voter_gets_snapshots_of_all_groups_from_a_member_whose_addition_it_missed() {
     let mut cluster = Cluster::start_sharded_with(3, Kind::Rocksdb, 2, settings).await;
     let unchanged = settings(cluster.config(3));
@@ -76,8 +76,8 @@ async fn a_voter_gets_snapshots_of_all_groups_from_a_member_whose_addition_it_mi
     assert!(cluster.server(3).metrics().snapshots_installed.get() >= 2);
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn members_that_have_met_no_common_founder_find_each_other() {
     let mut cluster = Cluster::start_with(1, Kind::Rocksdb, settings).await;
     add_leader(&mut cluster, 2, 1).await;

@@ -81,15 +81,15 @@ async fn keys_mean_nothing_to_the_store(storage: Kind) {
     assert_eq!(client.status().await.unwrap().voters, [1]);
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn no_key_means_anything_to_the_store() {
     keys_mean_nothing_to_the_store(Kind::Memory).await;
 }
 
 #[cfg(feature = "rocksdb")]
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn no_key_means_anything_to_rocksdb() {
     keys_mean_nothing_to_the_store(Kind::Rocksdb).await;
 }

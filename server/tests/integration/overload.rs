@@ -178,8 +178,8 @@ async fn admitted_requests_are_served_in_time_and_memory_is_limited() {
     overload(30, Clock::cpu_of).await;
 }
 
+#[test_tiers::tier(full)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "full tier: add `-- --ignored`"]
 async fn admitted_requests_are_served_in_time_and_memory_is_limited_at_full_size() {
     overload(100, |_| Clock::WALL).await;
 }

@@ -68,14 +68,14 @@ async fn requests_of_one_stream_are_applied_in_their_order() {
     }
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn thousands_in_flight_from_many_clients_all_end_well() {
     many_clients_write_and_read(3).await;
 }
 
+#[test_tiers::tier(full)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "full tier: add `-- --ignored`"]
 async fn thousands_in_flight_from_many_clients_all_end_well_at_full_size() {
     many_clients_write_and_read(8).await;
 }

@@ -112,8 +112,8 @@ async fn acknowledged_writes_survive_kills() {
 }
 
 /// The log is read again after a kill, and must mean what it meant.
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn another_limit_of_sessions_changes_no_history() {
     for (before, after) in [(3, 30), (30, 3)] {
         let directory = tempfile::tempdir().unwrap();
@@ -147,8 +147,8 @@ async fn a_signal_ends_a_server_well() {
 }
 
 /// A benchmark.
+#[test_tiers::tier(full)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "full tier: add `-- --ignored`"]
 async fn a_signal_ends_a_server_soon_at_full_size() {
     let mut times = Vec::new();
     for _ in 0..5 {

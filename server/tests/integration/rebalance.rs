@@ -21,14 +21,14 @@ async fn replicas_become(cluster: &Cluster, expected: &[usize]) {
     .await;
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn nodes_come_and_go_under_load() {
     add_and_remove_nodes_under_load(PAUSE).await;
 }
 
+#[test_tiers::tier(full)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "full tier: add `-- --ignored`"]
 async fn nodes_come_and_go_under_load_at_full_size() {
     add_and_remove_nodes_under_load(Duration::ZERO).await;
 }
@@ -57,8 +57,8 @@ async fn add_and_remove_nodes_under_load(pause: Duration) {
     load.judge(&cluster).await;
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_new_node_takes_its_share_from_the_others() {
     let mut cluster = Cluster::start_sharded(6, Kind::Memory, 6).await;
     replicas_become(&cluster, &[5; 6]).await;

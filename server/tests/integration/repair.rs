@@ -146,8 +146,8 @@ async fn start_and_stop(cluster: &mut Cluster, nodes: &[u64]) {
     }
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn the_last_member_refuses_damage_and_keeps_its_files_whatever_its_peers_option_says() {
     let mut cluster = compacted(3).await;
     for node in [3, 2] {
@@ -179,8 +179,8 @@ async fn the_last_member_refuses_damage_and_keeps_its_files_whatever_its_peers_o
     assert!(cluster.client(1).get("old key 0").await.unwrap().found.is_some());
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn members_of_a_cluster_that_began_with_one_node_are_repaired() {
     let mut cluster = Cluster::start_with(1, Kind::Rocksdb, with_short_tail).await;
     for node in [2, 3] {
@@ -207,8 +207,8 @@ async fn members_of_a_cluster_that_began_with_one_node_are_repaired() {
     has(&cluster, 3, "old key 0").await;
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn intact_logs_continue_the_state_of_a_node_that_is_behind() {
     let mut cluster = with_node_3_behind().await;
     [1, 2].iter().for_each(|node| damage_tables(&directory(&cluster, *node)));
@@ -219,8 +219,8 @@ async fn intact_logs_continue_the_state_of_a_node_that_is_behind() {
     is_repaired(&mut cluster).await;
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn logs_with_different_bad_records_repair_each_other() {
     let mut cluster = with_node_3_behind().await;
     damage_record(&directory(&cluster, 1), NEW_KEYS[1]);
@@ -233,8 +233,8 @@ async fn logs_with_different_bad_records_repair_each_other() {
     is_repaired(&mut cluster).await;
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn the_intact_parts_of_damaged_files_are_used_again() {
     let mut cluster = with_node_3_behind().await;
     for node in 1..=3 {
@@ -245,8 +245,8 @@ async fn the_intact_parts_of_damaged_files_are_used_again() {
     is_repaired(&mut cluster).await;
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_state_that_is_set_aside_is_recovered_when_its_damage_has_passed() {
     let mut cluster = with_node_3_behind().await;
     let data = directory(&cluster, 1);
@@ -260,8 +260,8 @@ async fn a_state_that_is_set_aside_is_recovered_when_its_damage_has_passed() {
     has(&cluster, 1, "old key 0").await;
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_snapshot_that_is_damaged_after_its_first_transfer_is_replaced() {
     let mut cluster = compacted(3).await;
     for is_damaged in [false, true] {
@@ -280,8 +280,8 @@ async fn a_snapshot_that_is_damaged_after_its_first_transfer_is_replaced() {
     }
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_repair_shows_in_the_status_the_members_the_metrics_and_the_readiness() {
     let mut cluster = with_node_3_behind().await;
     let state = directory(&cluster, 2).join("state");

@@ -108,8 +108,8 @@ async fn a_cold_table_is_repaired_without_a_read_and_on_one_node_at_a_time() {
 }
 
 /// A node that ended would end this process.
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn no_node_ends_without_a_peer_that_vouches_by_a_later_pass() {
     let cluster = compacted(3).await;
     assert_eq!(damage_in_pass(&cluster, 1.0).await, Some(0.0));

@@ -107,8 +107,8 @@ async fn a_session_holds_in_every_group() {
 }
 
 /// Seven nodes have five replicas of each group, so that each node lacks some groups.
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_node_without_a_replica_finds_the_leader() {
     let cluster = Cluster::start_sharded(7, Kind::Memory, 7).await;
     let shards = shards(7, 7);
@@ -143,8 +143,8 @@ async fn a_node_without_a_replica_finds_the_leader() {
     }
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_node_outside_the_group_finds_its_new_leader() {
     let mut cluster = Cluster::start_sharded(7, Kind::Memory, 7).await;
     let (group, key) = a_key_each(&shards(7, 7)).pop_first().unwrap();
@@ -158,8 +158,8 @@ async fn a_node_outside_the_group_finds_its_new_leader() {
 }
 
 #[cfg(feature = "rocksdb")]
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_restart_keeps_every_group() {
     let mut cluster = Cluster::start_sharded(3, Kind::Rocksdb, SHARDS).await;
     let keys = a_key_each(&shards(3, SHARDS));

@@ -15,8 +15,8 @@ use crate::loopback::own_address;
 use crate::observability::value;
 use crate::overload::{Process, connect};
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn at_the_quota_only_writes_that_add_data_are_refused_until_keys_are_deleted() {
     let directory = tempfile::tempdir().unwrap();
     let http = own_address();

@@ -161,15 +161,15 @@ async fn grows_and_shrinks(storage: Kind) {
     assert!(told.acknowledged() as u64 >= 12 * SOME);
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_cluster_grows_from_1_to_5_and_shrinks_to_1_under_load() {
     grows_and_shrinks(Kind::Memory).await;
 }
 
 #[cfg(feature = "rocksdb")]
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_cluster_on_disks_grows_from_1_to_5_and_shrinks_to_1_under_load() {
     grows_and_shrinks(Kind::Rocksdb).await;
 }
@@ -204,8 +204,8 @@ async fn dead_nodes_are_replaced_under_load() {
     storm.end().await;
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_wiped_follower_is_added_again_under_load() {
     let mut storm = Storm::begin(3, Kind::Memory).await;
     let follower = storm.cluster.follower().await;
@@ -230,8 +230,8 @@ async fn a_wiped_follower_is_added_again_under_load() {
 }
 
 #[cfg(feature = "rocksdb")]
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_follower_behind_the_compacted_log_catches_up_under_load() {
     let mut storm = Storm::begin(3, Kind::Rocksdb).await;
     let follower = storm.cluster.follower().await;

@@ -94,8 +94,8 @@ async fn a_frame_with_more_requests_than_its_stream_may_have_takes_no_more_place
     assert!(!kinds.contains(&ErrorKind::Busy), "{kinds:?}");
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_client_that_reads_gets_everything_however_much_it_is() {
     let limits = Limits { request_timeout: Duration::from_secs(20), ..Limits::STANDARD };
     let cluster = Cluster::start_with_limits(1, Kind::Memory, limits).await;
@@ -109,8 +109,8 @@ async fn a_client_that_reads_gets_everything_however_much_it_is() {
 }
 
 #[cfg(feature = "rocksdb")]
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn unread_replies_take_little_memory() {
     let directory = tempfile::tempdir().unwrap();
     let data = format!("--data={}", directory.path().display());

@@ -21,7 +21,7 @@ use test_runner::Requirement::Namespaces;
 use test_runner::Test;
 
 fn main() {
-    let test = |name, body: fn()| Test::new(name, &[Namespaces], body);
+    let test = |name, body: fn()| Test::quick(name, &[Namespaces], body);
     let tests = vec![
         test(
             "a_full_disk_ends_the_node_and_space_brings_it_back",

@@ -16,6 +16,7 @@ fn judge(model: &SyntheticModel, property: &str, operations: &[Operation]) -> Op
     Some((info.check)(operations, &options(), &Unlimited).expect("operations of the model"))
 }
 
+#[test_tiers::tier(quick = 4, ci = 40)]
 fn generated_histories_are_valid(seeds: u64) {
     for model in SYNTHETIC {
         for seed in 0..seeds {
@@ -34,10 +35,7 @@ fn generated_histories_are_valid(seeds: u64) {
     }
 }
 
-test_tiers::in_tiers!(generated_histories_are_valid, quick: 4, ci: 40);
-
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn planted_violations_are_found() {
     for model in SYNTHETIC {
         for violation in model.violations {
@@ -120,6 +118,7 @@ fn beginning(operations: &[Operation], last: u64) -> Vec<Operation> {
         .collect()
 }
 
+#[test_tiers::tier(quick = 1, ci = 3, full = 12)]
 fn the_beginning_of_a_valid_history_is_valid(seeds: u64) {
     let mut wrong = std::collections::BTreeSet::new();
     for model in SYNTHETIC {
@@ -142,8 +141,6 @@ fn the_beginning_of_a_valid_history_is_valid(seeds: u64) {
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
-
-test_tiers::in_tiers!(the_beginning_of_a_valid_history_is_valid, quick: 1, ci: 3, full: 12);
 
 /// A history of unknown functions must not pass as one that was judged.
 #[test]

@@ -240,6 +240,7 @@ fn compare(
 }
 
 #[expect(clippy::print_stdout, reason = "the figures of the comparison")]
+#[test_tiers::tier(ci = 4_000, full = 100_000)]
 fn a_stream_gets_the_verdict_of_the_whole_history(histories: u64) {
     let models = watchable();
     let mut counts = vec![Counts::default(); models.len()];
@@ -266,5 +267,3 @@ fn a_stream_gets_the_verdict_of_the_whole_history(histories: u64) {
         assert!(counts.valid > 0 && counts.invalid > 0, "{model}: {counts:?}");
     }
 }
-
-test_tiers::in_tiers!(a_stream_gets_the_verdict_of_the_whole_history, ci: 4_000, full: 100_000);

@@ -2,6 +2,7 @@
 
 use super::{Tally, campaigns};
 
+#[test_tiers::tier(quick = 30, ci = 120)]
 fn nobody_is_wrong_on_random_histories(seeds: u64) {
     for campaign in campaigns() {
         let mut tally = Tally::default();
@@ -13,8 +14,6 @@ fn nobody_is_wrong_on_random_histories(seeds: u64) {
         assert!(tally.holds > 0, "{what}: {tally:?}");
     }
 }
-
-test_tiers::in_tiers!(nobody_is_wrong_on_random_histories, quick: 30, ci: 120);
 
 #[test]
 fn a_wrong_verdict_is_told() {

@@ -96,16 +96,14 @@ fn check(operations: impl Fn(&mut Disk), of_ext4: &[&str], only_of_posix: &[&str
     }
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn an_append_leaves_zeros_or_garbage_only_under_posix() {
     let append = |disk: &mut Disk| disk.write("log", 0, &[b'a'; 600]);
     let only = ["log=0*600", "log=?", "log=a*512", "log=0*512,a*88"];
     check(append, &["log=", "log=a*600"], &only);
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn a_small_append_is_torn_at_a_page_border() {
     let append = |disk: &mut Disk| {
         disk.write("log", 0, &[b'a'; PAGE - 6]);
@@ -115,8 +113,7 @@ fn a_small_append_is_torn_at_a_page_border() {
     check(append, &["log=a*4090", "log=a*4090,b*6", "log=a*4090,b*10"], &["log=a*4090,0*6,b*4"]);
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn overwritten_pages_survive_in_any_order() {
     let overwrite = |disk: &mut Disk| {
         disk.write("log", 0, &[b'a'; 2 * PAGE]);
@@ -147,8 +144,7 @@ fn a_new_file_needs_a_sync_of_its_directory_only_under_posix() {
     assert_eq!(least(Posix, carefully), "log= new=a*1");
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn names_keep_their_order_only_on_ext4() {
     let replace = |disk: &mut Disk| {
         disk.write("new", 0, b"");
@@ -157,8 +153,7 @@ fn names_keep_their_order_only_on_ext4() {
     check(replace, &["log=", "log= new=", "new="], &[""]);
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn ext4_writes_a_file_before_it_replaces_another() {
     let replace = |disk: &mut Disk| {
         disk.write("log", 0, b"o");
@@ -195,8 +190,7 @@ fn ext4_writes_a_truncated_file_after_it_is_closed() {
     }
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn ext4_writes_names_and_data_with_age() {
     let after = |seconds| {
         move |disk: &mut Disk| {
@@ -211,8 +205,7 @@ fn ext4_writes_names_and_data_with_age() {
     check(after(35), &["log= new=a*1", "log= new=a*1,b*1"], &["log=", "log= new="]);
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn the_retry_of_a_failed_sync_saves_nothing() {
     let retry = |disk: &mut Disk| {
         disk.write("log", 0, &[b'a'; PAGE + 2]);

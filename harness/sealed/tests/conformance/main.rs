@@ -32,7 +32,7 @@ fn main() {
         Some(name.strip_prefix("probes_")?.strip_suffix(".py")?.to_owned())
     });
     let test =
-        |name: String| Test::new(&name.clone(), &[SealedWorld, Python], move || compare(&name));
+        |name: String| Test::quick(&name.clone(), &[SealedWorld, Python], move || compare(&name));
     test_runner::main(BTreeSet::from_iter(names).into_iter().map(test).collect(), 1)
 }
 

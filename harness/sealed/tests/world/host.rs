@@ -14,11 +14,11 @@ use test_runner::Test;
 
 pub(crate) fn tests() -> Vec<Test> {
     let in_new_folder = |body: fn(&Path)| move || body(tempfile::tempdir().unwrap().path());
-    let test = |name, body| Test::new(name, &[SealedWorld], in_new_folder(body));
+    let test = |name, body| Test::quick(name, &[SealedWorld], in_new_folder(body));
     vec![
         test("writes-stay-in-the-world", writes_stay_in_the_world),
         // It needs a user namespace, as an ordinary user does.
-        Test::new(
+        Test::quick(
             "writes-of-a-user-stay-in-the-world",
             &[SealedWorld, OrdinaryUser],
             in_new_folder(writes_of_a_user_stay_in_the_world),

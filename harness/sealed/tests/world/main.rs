@@ -54,14 +54,14 @@ fn main() {
 
 fn tests() -> Vec<Test> {
     let of_programs = programs::PROGRAMS.iter().map(|&(name, _)| {
-        let test = Test::new(name, &[SealedWorld], move || compare_worlds(&["program", name]));
-        if matches!(name, "long-computation" | "busy-wait-with-vectors") { test.ci() } else { test }
+        let is_slow = matches!(name, "long-computation" | "busy-wait-with-vectors");
+        let in_tier = if is_slow { Test::ci } else { Test::quick };
+        in_tier(name, &[SealedWorld], move || compare_worlds(&["program", name]))
     });
     let of_servers = servers::CASES.iter().map(|case| {
-        Test::new(case.name, &[SealedWorld, case.server], || {
+        Test::ci(case.name, &[SealedWorld, case.server], || {
             compare_worlds(&["server", case.name, &case.server.path().to_string_lossy()]);
         })
-        .ci()
     });
     of_servers.chain(of_programs).chain(host::tests()).chain(spins::tests()).collect()
 }

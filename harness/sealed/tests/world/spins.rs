@@ -31,9 +31,9 @@ const TIMEOUT: Duration = Duration::from_secs(100);
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new("a-node-that-counts-spins", &[SealedWorld], || is_reported("counting")),
-        Test::new("a-node-that-yields-spins", &[SealedWorld], || is_reported("yielding")),
-        Test::new("a-spin-is-an-error-by-default", &[SealedWorld], is_an_error_by_default),
+        Test::quick("a-node-that-counts-spins", &[SealedWorld], || is_reported("counting")),
+        Test::quick("a-node-that-yields-spins", &[SealedWorld], || is_reported("yielding")),
+        Test::quick("a-spin-is-an-error-by-default", &[SealedWorld], is_an_error_by_default),
     ]
 }
 

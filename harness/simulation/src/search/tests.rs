@@ -8,8 +8,7 @@ fn trace(plan: &Plan) -> String {
     run_plan(plan, None, TraceMode::Text).report.trace.expect("the text was asked for")
 }
 
-#[test]
-#[ignore = "full tier: add `-- --ignored`"]
+#[test_tiers::tier(full)]
 fn a_search_finds_no_violation_and_meets_every_event_and_condition_at_full_size() {
     let mut search = Search::new(1, None);
     for _ in 0..300 {
@@ -28,8 +27,7 @@ fn a_search_finds_no_violation_and_meets_every_event_and_condition_at_full_size(
     }
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn the_same_seed_gives_the_same_search() {
     let after_some_runs = |seed| {
         let mut search = Search::new(seed, None);
@@ -50,8 +48,7 @@ fn a_plan_comes_back_from_its_file() {
     }
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn a_branch_repeats_its_parent_up_to_its_fault() {
     let mut rng = stream(5, "test");
     let mut parent = draw::plan(&mut rng);

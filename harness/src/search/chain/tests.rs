@@ -201,8 +201,7 @@ fn a_site_is_left_to_runs_with_the_options_that_it_needs() {
     assert_eq!(chain(&store(), &sites, purpose, &mut trial, 1).attempts.len(), 1);
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn a_run_accepts_every_chain_and_a_given_time_limit_holds() {
     let mut short = store();
     short.fix_time_limit(Duration::from_secs(7));

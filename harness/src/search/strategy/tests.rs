@@ -115,8 +115,7 @@ fn only_the_store_is_searched_with_local_reads() {
     }
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn both_worlds_have_faults_of_packets() {
     let mut search = search(None, 1);
     let mut corpus = Corpus::default();
@@ -171,8 +170,7 @@ fn a_sealed_world_that_has_worked_is_given_up_after_three_failures_in_a_row() {
     assert_eq!(given_up, [false, false, false, false, false, false, true, false]);
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn a_copy_of_a_built_in_description_gives_the_same_runs() {
     let copy = described(systems::description_text("store").unwrap(), "").unwrap();
     assert_eq!(jobs(copy), jobs(built_in("store")));
@@ -212,8 +210,7 @@ const SETTINGS: &str = "[settings.w]\nabout = 'w'\nvalues = ['all', '1', '0']\nh
     [settings.j]\nabout = 'j'\nvalues = ['on', 'off']\n\
     [[refuse]]\nif = \"settings.w == 'all' and nodes == 1\"\nreason = 'it needs a second node'\n";
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn settings_are_drawn_from_their_values_for_a_search_unless_they_are_fixed() {
     let drawn =
         |fixed| values(&jobs(described(&mine(SETTINGS), fixed).unwrap()), "settings").join(" ");
@@ -223,8 +220,7 @@ fn settings_are_drawn_from_their_values_for_a_search_unless_they_are_fixed() {
     assert!(described(&mine(SETTINGS), "w=2").err().unwrap().contains("w cannot be"));
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn every_run_is_one_that_the_description_accepts() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("mine.toml");
@@ -399,8 +395,7 @@ fn a_slow_system_gets_long_runs_a_low_rate_and_outages_around_its_failover() {
     );
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn after_a_failure_most_runs_keep_the_workload_without_its_guilty_operation() {
     let mut search = search(Some(World::Sealed), 1);
     let mut corpus = Corpus::default();
@@ -450,8 +445,7 @@ fn a_documented_loss_keeps_its_fault_only_out_of_the_runs_with_its_setting() {
     assert_eq!(values(&jobs, "settings"), ["w=all"]);
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn most_runs_leave_out_the_trigger_of_an_accepted_finding() {
     let kills = |triggers: &[nemesis::FaultClass]| {
         let mut search = search(Some(World::Sealed), 1);

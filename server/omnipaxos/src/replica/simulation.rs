@@ -239,11 +239,10 @@ impl Cluster {
     }
 }
 
+#[test_tiers::tier(quick = 1, ci = 3, full = 20)]
 fn nodes_agree_under_lost_messages_restarts_and_changes_of_members(seeds: u64) {
     nodes_agree(seeds).unwrap();
 }
-
-test_tiers::in_tiers!(nodes_agree_under_lost_messages_restarts_and_changes_of_members, quick: 1, ci: 3, full: 20);
 
 fn nodes_agree(seeds: u64) -> StorageResult<()> {
     for seed in 0..seeds {

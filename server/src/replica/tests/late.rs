@@ -104,6 +104,7 @@ fn an_answer_waits_for_the_disk() {
 }
 
 /// A follower acknowledges only entries on its disk, for all messages in all orders.
+#[test_tiers::tier(quick = 20, ci = 200)]
 fn no_answer_is_ahead_of_the_disk(seeds: u64) {
     for seed in 0..seeds {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
@@ -160,8 +161,6 @@ fn no_answer_is_ahead_of_the_disk(seeds: u64) {
         }
     }
 }
-
-test_tiers::in_tiers!(no_answer_is_ahead_of_the_disk, quick: 20, ci: 200);
 
 const OFTEN: CompactionConfig = CompactionConfig {
     snapshot_entries: 20,

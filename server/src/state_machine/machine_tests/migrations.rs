@@ -424,8 +424,7 @@ fn keep(migration: u64, keep: Vec<Segment>) -> ShardStep {
 }
 
 proptest! {
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn no_key_is_lost_and_none_is_served_twice(acts in acts()) {
         let mut world = World::new();
         for act in &acts {

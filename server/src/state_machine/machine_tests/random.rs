@@ -178,8 +178,7 @@ proptest! {
 proptest! {
     #![proptest_config(config(400))]
 
-    #[test]
-    #[ignore = "full tier: add `-- --ignored`"]
+    #[test_tiers::tier(full)]
     fn runs_and_restarts_cannot_be_seen_at_full_size(log in log(), runs in runs()) {
         check_runs(&log, &runs);
     }
@@ -190,8 +189,7 @@ proptest! {
     // Each case opens a database several times.
     #![proptest_config(config(20))]
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn rocksdb_does_what_memory_does(log in log(), runs in runs()) {
         let few_restarts: Vec<(usize, bool)> = (0..)
             .zip(runs)

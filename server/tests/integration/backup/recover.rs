@@ -13,8 +13,8 @@ use crate::counting_load::patient_client;
 use crate::eventually::eventually;
 use crate::timeouts::client_options;
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn one_survivor_of_three_keeps_its_log_and_old_members_stay_out() {
     let directory = tempfile::tempdir().unwrap();
     let mut old = Nodes::found(directory.path(), &[1, 2, 3], 1);
@@ -59,8 +59,8 @@ async fn one_survivor_of_three_keeps_its_log_and_old_members_stay_out() {
     assert!(status.leader == 0 && status.last_index < written.header.revision, "{status:?}");
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn groups_come_from_several_survivors_and_a_missing_one_is_refused() {
     let directory = tempfile::tempdir().unwrap();
     let mut old = Cluster::start_sharded(7, Kind::Rocksdb, 2).await;

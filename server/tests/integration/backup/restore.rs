@@ -134,8 +134,8 @@ async fn a_restored_lease_runs_out() {
     .await;
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn groups_are_read_from_nodes_that_the_command_line_does_not_name() {
     let directory = tempfile::tempdir().unwrap();
     let old = Cluster::start_sharded(8, Kind::Memory, 3).await;
@@ -149,8 +149,8 @@ async fn groups_are_read_from_nodes_that_the_command_line_does_not_name() {
     assert_keys(&mut new.client(), 40).await;
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_backup_waits_for_the_addition_of_a_group_and_the_restored_cluster_grows() {
     let directory = tempfile::tempdir().unwrap();
     let old = Nodes::found(directory.path(), &[1], 1);

@@ -86,8 +86,8 @@ async fn has_new_key(command: &str, into: &Path) -> bool {
     client.get(NEW_KEY).await.unwrap().found.is_some()
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn the_log_of_one_survivor_continues_the_state_of_another() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
@@ -99,8 +99,8 @@ async fn the_log_of_one_survivor_continues_the_state_of_another() {
     assert!(has_new_key(&recover(&[&three, &two]), &directory.join("b")).await);
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn a_snapshot_replaces_a_lost_state_and_a_lost_log_needs_consent() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
@@ -115,8 +115,8 @@ async fn a_snapshot_replaces_a_lost_state_and_a_lost_log_needs_consent() {
     assert!(!has_new_key(&accepted, &directory.join("b")).await);
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn entries_that_any_survivor_has_lost_need_consent_unless_another_has_them() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();

@@ -13,8 +13,8 @@ fn matters(path: &Path) -> bool {
         || name.ends_with(".sst")
 }
 
+#[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
 async fn damage_in_any_part_of_a_directory_is_found_and_nothing_is_changed() {
     let directory = tempfile::tempdir().unwrap();
     let mut nodes = Nodes::found(directory.path(), &[1], 1);

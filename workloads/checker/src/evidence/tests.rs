@@ -303,6 +303,7 @@ fn told(operations: &[Operation]) -> String {
 }
 
 /// The checker and the verifier share no code, so each checks the other.
+#[test_tiers::tier(quick = 250, ci = 1_000, full = 4_000)]
 fn what_the_checker_says_is_confirmed(seeds: u64) {
     let register = checker("register", Some("linearizable")).unwrap();
     let mut verdicts = [0; 2];
@@ -334,8 +335,6 @@ fn what_the_checker_says_is_confirmed(seeds: u64) {
     assert!(verdicts.iter().all(|&number| number > seeds / 8), "{verdicts:?}");
     assert!(unproved < seeds / 50, "{unproved} of {verdicts:?} are not proved");
 }
-
-test_tiers::in_tiers!(what_the_checker_says_is_confirmed, quick: 250, ci: 1_000, full: 4_000);
 
 #[test]
 fn two_halves_of_an_order_prove_nothing() {

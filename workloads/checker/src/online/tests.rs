@@ -104,8 +104,7 @@ fn history(rng: &mut ChaCha8Rng, length: usize) -> Vec<Event> {
     events
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn random_histories_are_judged_as_their_prefixes_are() {
     let mut rng = ChaCha8Rng::seed_from_u64(4);
     let (mut violations, mut late) = (0, 0);
@@ -214,6 +213,7 @@ fn a_key_is_judged_again_after_a_violation() {
 }
 
 /// Valid histories of all models that can be watched, with a planted violation in some.
+#[test_tiers::tier(ci = 5, full = 20)]
 fn streams_have_the_violations_of_the_whole_history(seeds: u64) {
     let mut judged = std::collections::BTreeSet::new();
     for model in SYNTHETIC {
@@ -251,8 +251,6 @@ fn streams_have_the_violations_of_the_whole_history(seeds: u64) {
         assert!(judged.contains(model), "{model} is not in {judged:?}");
     }
 }
-
-test_tiers::in_tiers!(streams_have_the_violations_of_the_whole_history, ci: 5, full: 20);
 
 /// Elements that are gone are forgotten, and those that remain are not.
 #[test]
@@ -336,6 +334,7 @@ fn watch_long(model: &str, history: &[history::Operation]) -> (usize, Verdict, V
     (held, ending.verdict, ending.obstacles)
 }
 
+#[test_tiers::tier(ci = 4_000, full = 20_000)]
 fn a_long_stream_of_few_values_is_decided_in_bounded_memory(operations: usize) {
     fn fold(value: &mut Value) {
         match value {
@@ -365,8 +364,6 @@ fn a_long_stream_of_few_values_is_decided_in_bounded_memory(operations: usize) {
     }
 }
 
-test_tiers::in_tiers!(a_long_stream_of_few_values_is_decided_in_bounded_memory, ci: 4_000, full: 20_000);
-
 #[test]
 fn an_operation_that_never_ends_does_not_make_memory_grow() {
     let text = "8 write 9 ... | 9 read ... ; 0 read -> 9 ; ".to_owned()
@@ -376,8 +373,7 @@ fn an_operation_that_never_ends_does_not_make_memory_grow() {
     assert_ne!(watch_long("register", &script(&(text + "8 fail"))).1, Verdict::Valid);
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn an_object_with_too_many_states_is_left_to_the_checker() {
     let late: String = (1..40).map(|element| format!("{element} add {element} ? ; ")).collect();
     let mut watcher = Watcher::new("set", None, &CheckOptions::default()).unwrap();

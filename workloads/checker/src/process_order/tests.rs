@@ -91,8 +91,7 @@ fn stateright(operations: &[Operation]) -> bool {
     tester.is_consistent()
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn random_histories_agree_with_all_interleavings_and_with_stateright() {
     let mut rng = ChaCha8Rng::seed_from_u64(6);
     let mut seen = [0; 2];

@@ -76,8 +76,7 @@ fn orders(count: usize) -> Vec<Vec<usize>> {
     all
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn random_histories_agree_with_all_orders_of_versions() {
     let mut rng = ChaCha8Rng::seed_from_u64(7);
     let mut broken = [0; 4];

@@ -85,8 +85,7 @@ fn run(clients: usize, mib_per_second: u32) -> Counts {
     counts
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn goodput_with_512_clients_is_at_least_half_of_that_with_8() {
     for speed in [20, 60, 400] {
         let few = run(8, speed);

@@ -185,8 +185,7 @@ fn a_segment_that_lost_its_head_or_all_of_it_is_missed() {
 }
 
 /// The state before the last write is what a torn tail leaves; any other loss must be noticed.
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn no_flipped_byte_changes_anything_unnoticed() {
     let disk = SimulatedDisk::default();
     let mut store = open(&disk).unwrap();

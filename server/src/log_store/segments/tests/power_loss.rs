@@ -136,8 +136,7 @@ fn lives(seed: u64) {
     }
 }
 
+#[test_tiers::tier(quick = 2, ci = 60)]
 fn a_power_loss_takes_nothing_that_was_synced_and_leaves_no_mixture(seeds: u64) {
     (0..seeds).for_each(lives);
 }
-
-test_tiers::in_tiers!(a_power_loss_takes_nothing_that_was_synced_and_leaves_no_mixture, quick: 2, ci: 60);

@@ -50,8 +50,7 @@ pub(super) fn remembers(log: &SimulatedLog, last: u64, case: &str) -> Option<Rep
     repair
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn no_damage_hides_a_synced_entry_or_a_vote() {
     for (damage, last) in
         LogDamage::ALL.iter().flat_map(|kind| (1..70).map(move |last| (*kind, last)))
@@ -215,6 +214,7 @@ fn cut_power_soon(log: &SimulatedLog, rng: &mut ChaCha8Rng, changes_max: usize) 
     disk.set(Faults { changes_left: Some(rng.random_range(1..changes_max)), ..Faults::default() });
 }
 
+#[test_tiers::tier(quick = 60, ci = 300)]
 fn a_power_loss_at_any_point_is_never_taken_for_damage(seeds: u64) {
     let mut doubts = 0;
     for seed in 0..seeds {
@@ -235,8 +235,7 @@ fn a_power_loss_at_any_point_is_never_taken_for_damage(seeds: u64) {
     assert!(doubts > 0);
 }
 
-test_tiers::in_tiers!(a_power_loss_at_any_point_is_never_taken_for_damage, quick: 60, ci: 300);
-
+#[test_tiers::tier(quick = 40, ci = 400)]
 fn a_power_loss_during_a_salvage_loses_no_mark(seeds: u64) {
     for seed in 0..seeds {
         let rng = &mut ChaCha8Rng::seed_from_u64(seed);
@@ -251,5 +250,3 @@ fn a_power_loss_during_a_salvage_loses_no_mark(seeds: u64) {
         remembers(&log, last, &format!("seed {seed}, {damage:?}"));
     }
 }
-
-test_tiers::in_tiers!(a_power_loss_during_a_salvage_loses_no_mark, quick: 40, ci: 400);

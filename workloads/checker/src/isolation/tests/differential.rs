@@ -86,8 +86,7 @@ const SNAPSHOTS: [(Level, Keep); 3] = [
     (Level::StrongSnapshotIsolation, Keep::RealTime),
 ];
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn orders_of_transactions_on_lists_agree_with_their_definition() {
     for (level, keep) in SERIAL {
         let truth = |history: &[Operation]| serializable(history, keep);
@@ -95,8 +94,7 @@ fn orders_of_transactions_on_lists_agree_with_their_definition() {
     }
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn snapshots_of_lists_agree_with_their_definition() {
     for (level, keep) in SNAPSHOTS {
         let truth = |history: &[Operation]| snapshot_isolation(history, keep);
@@ -104,8 +102,7 @@ fn snapshots_of_lists_agree_with_their_definition() {
     }
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn orders_of_transactions_on_registers_agree_with_their_definition() {
     for (level, keep) in &SERIAL[..2] {
         let (level, truth) = (*level, |history: &[Operation]| serializable(history, *keep));
@@ -113,8 +110,7 @@ fn orders_of_transactions_on_registers_agree_with_their_definition() {
     }
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn snapshots_of_registers_agree_with_their_definition() {
     for (level, keep) in &SNAPSHOTS[..2] {
         let (level, truth) = (*level, |history: &[Operation]| snapshot_isolation(history, *keep));
@@ -122,8 +118,7 @@ fn snapshots_of_registers_agree_with_their_definition() {
     }
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn inferred_orders_of_registers_are_never_wrong() {
     let truth = |history: &[Operation]| serializable(history, Keep::RealTime);
     compare(Level::StrictSerializable, small(false, 3_000, 5), registers, truth, |_| false);

@@ -56,8 +56,7 @@ fn keep(list: bool, steps: &Value) -> Value {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
-    #[test]
-    #[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+    #[test_tiers::tier(ci)]
     fn no_history_makes_a_checker_panic(
         parts in prop::collection::vec((transaction(), transaction(), 0u8..3, 0u64..3, any::<bool>()), 0..8),
         fit in any::<bool>(),

@@ -6,6 +6,7 @@ use synthetic::levels::{Axiom, keeps};
 use super::{Level, registers};
 use crate::Verdict;
 
+#[test_tiers::tier(quick = 300, ci = 1_500, full = 6_000)]
 fn weak_levels_of_registers_agree_with_the_axioms(seeds: u64) {
     let levels = [
         (Level::ReadCommitted, Axiom::ReadCommitted),
@@ -51,8 +52,6 @@ fn weak_levels_of_registers_agree_with_the_axioms(seeds: u64) {
         assert!(valid > seeds / 12 && invalid > seeds / 12, "{valid} {invalid}");
     }
 }
-
-test_tiers::in_tiers!(weak_levels_of_registers_agree_with_the_axioms, quick: 300, ci: 1_500, full: 6_000);
 
 #[test]
 fn what_nobody_else_did_is_not_missed() {

@@ -123,8 +123,7 @@ fn all_histories_of_up_to_three_operations_agree() {
     compare_all("null", &all_ops(), 3, [25_226, 13_995]);
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn all_histories_of_three_operations_agree_with_an_unknown_initial_value() {
     compare_all("any", &all_ops(), 3, [16_104, 23_117]);
 }
@@ -137,8 +136,7 @@ fn all_histories_that_write_the_initial_value_agree() {
     compare_all("null", &ops, 3, [3_674, 6_321]);
 }
 
-#[test]
-#[ignore = "full tier: add `-- --ignored`"]
+#[test_tiers::tier(full)]
 fn all_histories_of_four_operations_on_two_values_agree_at_full_size() {
     let ops = [
         RegisterOp::Read(1),

@@ -138,12 +138,12 @@ fn all_small_histories_of_a_lock_agree() {
     assert_eq!(compare_all::<Mutex>(MUTEX, 4).iter().sum::<usize>(), 4_256);
 }
 
-#[test]
-#[ignore = "full tier: add `-- --ignored`"]
+#[test_tiers::tier(full)]
 fn all_histories_of_five_operations_on_a_lock_agree_at_full_size() {
     assert_eq!(compare_all::<Mutex>(MUTEX, 5).iter().sum::<usize>(), 77_792);
 }
 
+#[test_tiers::tier(quick = 3, full = 4)]
 fn all_small_histories_of_a_lock_with_tokens_agree(count: usize) {
     let templates = [
         ("acquire", "null", "1"),
@@ -156,8 +156,7 @@ fn all_small_histories_of_a_lock_with_tokens_agree(count: usize) {
     compare_all::<FencingLock>(&templates, count);
 }
 
-test_tiers::in_tiers!(all_small_histories_of_a_lock_with_tokens_agree, quick: 3, full: 4);
-
+#[test_tiers::tier(quick = 3, full = 4)]
 fn all_small_histories_of_a_counter_agree(count: usize) {
     let templates = [
         ("add", "1", "null"),
@@ -170,8 +169,7 @@ fn all_small_histories_of_a_counter_agree(count: usize) {
     compare_all::<Counter>(&templates, count);
 }
 
-test_tiers::in_tiers!(all_small_histories_of_a_counter_agree, quick: 3, full: 4);
-
+#[test_tiers::tier(quick = 3, full = 4)]
 fn all_small_histories_of_several_registers_agree(count: usize) {
     let templates = [
         ("txn", r#"[["write","x",1]]"#, r#"[["write","x",1]]"#),
@@ -183,8 +181,7 @@ fn all_small_histories_of_several_registers_agree(count: usize) {
     compare_all::<MultiRegister>(&templates, count);
 }
 
-test_tiers::in_tiers!(all_small_histories_of_several_registers_agree, quick: 3, full: 4);
-
+#[test_tiers::tier(quick = 3, full = 4)]
 fn all_small_histories_of_revisions_agree(count: usize) {
     let templates = [
         ("write", "[null,1]", "[1,1]"),
@@ -198,8 +195,7 @@ fn all_small_histories_of_revisions_agree(count: usize) {
     compare_all::<VersionedRegister>(&templates, count);
 }
 
-test_tiers::in_tiers!(all_small_histories_of_revisions_agree, quick: 3, full: 4);
-
+#[test_tiers::tier(quick = 3, full = 4)]
 fn all_small_histories_of_appends_agree(count: usize) {
     let templates = [
         ("append", r#""a""#, "null"),
@@ -212,9 +208,8 @@ fn all_small_histories_of_appends_agree(count: usize) {
     compare_all::<KvAppend>(&templates, count);
 }
 
-test_tiers::in_tiers!(all_small_histories_of_appends_agree, quick: 3, full: 4);
-
 /// Placed appends are another encoding of texts, which must not affect the verdict.
+#[test_tiers::tier(quick = 3, full = 4)]
 fn placed_and_loose_appends_agree(count: usize) {
     let templates = [
         ("append", r#""a""#, "null"),
@@ -239,8 +234,6 @@ fn placed_and_loose_appends_agree(count: usize) {
     });
     assert!(seen.iter().all(|&count| count > 1_000), "{seen:?}");
 }
-
-test_tiers::in_tiers!(placed_and_loose_appends_agree, quick: 3, full: 4);
 
 #[track_caller]
 fn verdict<M: ObjectModel>(

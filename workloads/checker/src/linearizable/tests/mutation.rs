@@ -66,6 +66,7 @@ fn simulated_histories_are_linearizable() {
     }
 }
 
+#[test_tiers::tier(quick = 6, full = 60)]
 fn a_planted_stale_read_is_found_and_explained_by_few_operations(count: usize) {
     let mut planted = 0;
     for simulation in simulations(None).take(count) {
@@ -79,8 +80,6 @@ fn a_planted_stale_read_is_found_and_explained_by_few_operations(count: usize) {
     }
     assert!(planted > count * 5 / 6, "{planted} planted");
 }
-
-test_tiers::in_tiers!(a_planted_stale_read_is_found_and_explained_by_few_operations, quick: 6, full: 60);
 
 #[test]
 fn a_lost_write_is_found() {
@@ -107,6 +106,7 @@ fn a_lost_write_is_found() {
     assert!(planted > 10, "{planted} planted");
 }
 
+#[test_tiers::tier(quick = 6, full = 60)]
 fn swapped_reads_are_found(count: usize) {
     let mut planted = 0;
     for simulation in simulations(None).take(count) {
@@ -131,8 +131,6 @@ fn swapped_reads_are_found(count: usize) {
     }
     assert!(planted > count / 6, "{planted} planted");
 }
-
-test_tiers::in_tiers!(swapped_reads_are_found, quick: 6, full: 60);
 
 #[test]
 fn a_long_fault_run_on_one_key_needs_no_search() {

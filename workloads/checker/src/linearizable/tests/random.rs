@@ -52,6 +52,7 @@ fn history(rng: &mut ChaCha8Rng, count: usize, values: u32) -> Vec<Entry<Registe
     entries
 }
 
+#[test_tiers::tier(quick = 1_000, ci = 8_000, full = 40_000)]
 fn random_histories_of_up_to_eight_operations_agree(count: usize) {
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     let model = register("null", 8);
@@ -69,8 +70,6 @@ fn random_histories_of_up_to_eight_operations_agree(count: usize) {
         "{linearizable} are linearizable"
     );
 }
-
-test_tiers::in_tiers!(random_histories_of_up_to_eight_operations_agree, quick: 1_000, ci: 8_000, full: 40_000);
 
 #[test]
 fn counterexamples_are_impossible_closed_and_minimal() {

@@ -31,8 +31,7 @@ fn stateright(operations: &[Operation]) -> bool {
     tester.is_consistent()
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn random_histories_agree_with_stateright() {
     let mut rng = ChaCha8Rng::seed_from_u64(8);
     let mut seen = [0; 2];

@@ -73,8 +73,7 @@ fn a_hard_search_ends_with_its_budget() {
     assert_eq!(check.verdict, Verdict::Unknown, "{}", check.summary);
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn an_impossible_history_of_many_clients_and_few_values_takes_few_steps() {
     let simulation =
         Simulation { seed: 5, clients: 30, operations: 2_000, crashes: 0, values: Some(5) };

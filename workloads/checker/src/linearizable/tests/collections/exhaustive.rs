@@ -98,8 +98,7 @@ fn compare_each(ops: &[CollectionOp], count: usize, expected: [[usize; 3]; 4]) {
     }
 }
 
-#[test]
-#[ignore = "full tier: add `-- --ignored`"]
+#[test_tiers::tier(full)]
 fn two_elements_and_emptiness_agree_at_full_size() {
     let ops = [insert(1), remove(1), insert(2), remove(2), CollectionOp::Empty];
     compare_each(
@@ -109,8 +108,7 @@ fn two_elements_and_emptiness_agree_at_full_size() {
     );
 }
 
-#[test]
-#[ignore = "full tier: add `-- --ignored`"]
+#[test_tiers::tier(full)]
 fn two_elements_and_a_crashed_removal_agree_at_full_size() {
     let ops = [insert(1), remove(1), insert(2), CollectionOp::Empty, CollectionOp::RemoveUnknown];
     compare_each(
@@ -120,8 +118,7 @@ fn two_elements_and_a_crashed_removal_agree_at_full_size() {
     );
 }
 
-#[test]
-#[ignore = "full tier: add `-- --ignored`"]
+#[test_tiers::tier(full)]
 fn two_crashed_removals_and_two_observations_agree_at_full_size() {
     let ops = [
         insert(1),
@@ -138,8 +135,7 @@ fn two_crashed_removals_and_two_observations_agree_at_full_size() {
     );
 }
 
-#[test]
-#[ignore = "full tier: add `-- --ignored`"]
+#[test_tiers::tier(full)]
 fn three_elements_and_a_crashed_removal_agree_at_full_size() {
     let ops = [insert(1), remove(1), insert(2), remove(2), insert(3), CollectionOp::RemoveUnknown];
     compare_each(
@@ -154,8 +150,7 @@ fn three_elements_and_a_crashed_removal_agree_at_full_size() {
     );
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn repeated_values_and_peeks_agree() {
     let ops = [insert(1), insert(1), remove(1), remove(1), CollectionOp::Peek(1), insert(2)];
     compare_each(
@@ -183,8 +178,7 @@ fn compare_sets(ops: &[SetOp], count: usize, expected: [usize; 3]) {
     tally.check(&format!("{ops:?}"), expected);
 }
 
-#[test]
-#[ignore = "full tier: add `-- --ignored`"]
+#[test_tiers::tier(full)]
 fn one_member_agrees_at_full_size() {
     let ops = [
         SetOp::Add(1, Some(true)),
@@ -206,8 +200,7 @@ fn one_member_agrees_at_full_size() {
     compare_sets(&ops, 5, [22_325, 59_575, 0]);
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn two_members_and_reads_agree() {
     let ops = [
         SetOp::Add(1, None),
@@ -229,8 +222,7 @@ fn two_members_and_reads_agree() {
     compare_sets(&ops, 4, [8344, 6776, 15_120]);
 }
 
-#[test]
-#[ignore = "ci tier: add `-- --ignored --skip full_size`"]
+#[test_tiers::tier(ci)]
 fn logs_agree() {
     let operations: Vec<Operation> = (0..4).map(|value| invoked("append", value)).collect();
     let operations: Vec<&Operation> = operations.iter().collect();

@@ -89,14 +89,12 @@ fn compare_many(count: u64, operations: std::ops::Range<usize>, small_enough: bo
     }
 }
 
+#[test_tiers::tier(quick = 400, ci = 2_000, full = 20_000)]
 fn small_random_histories_agree_with_brute_force(count: u64) {
     compare_many(count, 4..9, true);
 }
 
-test_tiers::in_tiers!(small_random_histories_agree_with_brute_force, quick: 400, ci: 2_000, full: 20_000);
-
-#[test]
-#[ignore = "full tier: add `-- --ignored`"]
+#[test_tiers::tier(full)]
 fn larger_random_histories_agree_with_the_search_at_full_size() {
     compare_many(4_000, 10..40, false);
 }
@@ -109,6 +107,7 @@ fn verdict(model: &str, operations: &[Operation]) -> (Verdict, usize) {
     (check.verdict, size)
 }
 
+#[test_tiers::tier(quick = 3, ci = 12, full = 40)]
 fn planted_violations_are_found_and_shown_by_few_operations(seeds: u64) {
     let kinds = [
         (CollectionKind::Queue, "queue"),
@@ -144,8 +143,6 @@ fn planted_violations_are_found_and_shown_by_few_operations(seeds: u64) {
         }
     }
 }
-
-test_tiers::in_tiers!(planted_violations_are_found_and_shown_by_few_operations, quick: 3, ci: 12, full: 40);
 
 fn explanation(model: &str, operations: &[Operation]) -> String {
     let info = checker(model, Some("linearizable")).unwrap();
