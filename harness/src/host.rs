@@ -2,17 +2,33 @@
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::sync::{LazyLock, OnceLock};
 use std::time::Instant;
 
 use platform::own_process;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-/// The git commit of this build, such as `git 1a2b3c4`.
-pub const COMMIT: &str = env!("BREAKWATER_COMMIT");
+/// The git commit at which this library was compiled, such as `git 1a2b3c4`. In a checkout, later
+/// commits that do not recompile the library leave it unchanged.
+pub const COMMIT: &str = git_commit::at_compile_time!();
 
-pub(crate) const VERSION: &str =
-    concat!(env!("CARGO_PKG_VERSION"), " (", env!("BREAKWATER_COMMIT"), ")");
+static PROGRAM_COMMIT: OnceLock<&str> = OnceLock::new();
+
+/// Names the commit of the program in all results, in place of [`COMMIT`]. Call it first in `main`.
+/// The commit is passed in so that a new commit recompiles only `main`, and not this library.
+pub fn set_commit(commit: &'static str) {
+    PROGRAM_COMMIT.get_or_init(|| commit);
+}
+
+/// The git commit of this program.
+pub(crate) fn commit() -> &'static str {
+    PROGRAM_COMMIT.get().unwrap_or(&COMMIT)
+}
+
+/// The text of [`version`], with the lifetime that clap needs.
+pub(crate) static VERSION: LazyLock<String> =
+    LazyLock::new(|| format!("{} ({})", env!("CARGO_PKG_VERSION"), commit()));
 
 /// Whether this is a build for speed, as that of `--release` is.
 pub(crate) fn is_optimised() -> bool {
@@ -21,7 +37,7 @@ pub(crate) fn is_optimised() -> bool {
 
 /// Package version and git commit, such as `0.2.0 (git 1a2b3c4)`.
 pub fn version() -> String {
-    VERSION.to_owned()
+    VERSION.clone()
 }
 
 /// Cores, kernel, and the duration of an fsync in the folder of the run.

@@ -29,7 +29,7 @@ use crate::usage::BadUsage;
 /// 3 not recovered in time, 254 bad usage, 255 harness failure, 130 stopped twice.
 #[derive(Debug, Parser)]
 #[command(
-    name = "harness", version = crate::host::VERSION,
+    name = "harness", version = crate::host::VERSION.as_str(),
     max_term_width = 100,
     args_conflicts_with_subcommands = true,
     args_override_self = true

@@ -140,7 +140,7 @@ fn about_scenario(bundled: &BundledScenario) -> String {
 /// Description of the system, and whether it is installed.
 fn about_system(system: &SystemEntry) -> String {
     let here = match (system.version)() {
-        Ok(version) if version.is_empty() => format!("installed: {}", crate::host::COMMIT),
+        Ok(version) if version.is_empty() => format!("installed: {}", crate::host::commit()),
         Ok(version) => format!("installed: {version}"),
         Err(_) => format!("not installed; {}", system.install),
     };
