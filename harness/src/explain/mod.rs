@@ -8,6 +8,7 @@
 //! | `why` | from which moment on was its violation certain? |
 //! | `trace` | what did the nodes do around its faults and its violation? |
 
+mod candidates;
 pub(crate) mod confirmation;
 pub(crate) mod isolate;
 pub(crate) mod kept_test;

@@ -8,7 +8,6 @@
 //! it passed. [`Isolation::trigger`] is pure: it answers from the attempts so far, or names the next
 //! attempt. So a search can make the attempts between its other runs.
 
-mod smaller;
 #[cfg(test)]
 mod tests;
 mod variations;

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use nemesis::FaultClass;
-use nemesis::fault::{ClusterShape, FAULTS, FaultKind};
+use nemesis::fault::{FAULTS, FaultKind};
 use nemesis::faults::{HOLD, KILL, PARTITION, PAUSE};
 use nemesis::spec::Target;
 use platform::disk::DiskModel;
@@ -14,14 +14,14 @@ use record::FaultRecord;
 use report::recorded_run;
 use systems::Adapter;
 
-use super::smaller::{Failed, Suspect};
+use crate::explain::candidates::{FailingPlan, FailureHints, SuspectStep, possible_steps};
 use crate::explain::kept_test::{begun_steps, faults_of};
 use crate::failure::{Failure, FaultsAndSettings, is_limit};
 use crate::run::detection::evidence::{SYSTEM_OPTIONS, unusual_options, usual_options};
 use crate::run::prepare::fit::missing_fault;
 use crate::run::prepare::moved;
 use crate::run::{RunSpec, World};
-use crate::scenario::{self, BegunStep, Scenario, Setting, Step};
+use crate::scenario::{self, BegunStep, Scenario, Step};
 
 /// Least length of an outage that stands for a restart, which takes time of its own.
 const OUTAGE_MIN: Duration = Duration::from_secs(1);
@@ -143,7 +143,7 @@ pub(crate) fn in_real_world(run: &Path, attempt: u32) -> anyhow::Result<RunSpec>
         length: step.length.min(spec.time_limit.saturating_sub(step.at)),
         ..step
     });
-    let steps = possible(timed.collect(), &spec);
+    let steps = possible_steps(timed.collect(), &spec);
     Ok(spec.world(World::Real).seed(seed).steps(steps))
 }
 
@@ -174,7 +174,7 @@ impl Variations {
             let due = if step.is_at_event() { time } else { fault.planned_time };
             let end = in_steps(due).max(step.at) + step.length;
             let pinned = self.pinned(&step, fault).unwrap_or_else(|| step.clone());
-            failure.span.as_ref().is_none_or(|span| due <= span.end).then_some(Suspect {
+            failure.span.as_ref().is_none_or(|span| due <= span.end).then_some(SuspectStep {
                 step,
                 pinned,
                 end,
@@ -183,15 +183,15 @@ impl Variations {
         let mut suspects =
             Vec::from_iter(BegunStep::all(&steps, &faults).into_iter().filter_map(suspect));
         scenario::sort(&mut suspects, |suspect| &suspect.step);
-        let failed = Failed {
-            spec: self.spec.clone(),
-            suspects,
+        let hints = FailureHints {
             is_outage: failure.signature.is_outage(),
             workload: failure.signature.workload.clone(),
-            since: failure.span.as_ref().map(|span| in_steps(span.start)),
+            began: failure.span.as_ref().map(|span| in_steps(span.start)),
+            ..FailureHints::default()
         };
         // Virtual time says nothing about a limit that real time has missed.
-        Ok(failed.proposals(self.baseline.may_seal && !is_limit(&failure.signature.check)))
+        let may_simulate = self.baseline.may_seal && !is_limit(&failure.signature.check);
+        Ok(FailingPlan { spec: &self.spec, suspects }.shortlist(&hints, may_simulate))
     }
 
     /// The step on the nodes that it has hit; none if it cannot name them.
@@ -203,7 +203,7 @@ impl Variations {
             [from, to] if *fault.kind == HOLD => Target::Link(from, to),
             _ => Target::Nodes(vec![record.targets.clone()]),
         };
-        possible(vec![step.with_fault(&fault)], &self.spec).pop().filter(|_| is_choice)
+        possible_steps(vec![step.with_fault(&fault)], &self.spec).pop().filter(|_| is_choice)
     }
 
     /// The whole run under the disk model ext4; none if it has that model.
@@ -295,7 +295,7 @@ impl Variations {
             lacks_step_before = is_left_out;
         }
         let seed = self.spec.seed.unwrap_or_default().wrapping_add(attempt as u64);
-        let mut spec = self.spec.clone().seed(seed).steps(possible(steps, &self.spec));
+        let mut spec = self.spec.clone().seed(seed).steps(possible_steps(steps, &self.spec));
         let Some((name, value)) =
             variant.setting.as_ref().and_then(|setting| setting.split_once('='))
         else {
@@ -323,7 +323,7 @@ impl Variations {
         let in_turn = kinds.iter().cycle().skip(attempt).take(kinds.len());
         let mut steps =
             in_turn.map(|kind| Step { length, ..step.with_fault(&fault.with_kind(kind)) });
-        steps.find(|step| !possible(vec![step.clone()], &self.spec).is_empty())
+        steps.find(|step| !possible_steps(vec![step.clone()], &self.spec).is_empty())
     }
 }
 
@@ -336,14 +336,4 @@ fn retargeted(step: &Step, attempt: usize) -> Option<Step> {
         || has_leader && attempt > 0 && STAND_INS.contains(&fault.kind);
     fault.target = Target::Role("one".to_owned());
     is_relative.then(|| Step { seed: None, ..step.with_fault(&fault) })
-}
-
-/// Those of the steps that a run can have. Two steps of one kind must not overlap.
-pub(super) fn possible(steps: Vec<Step>, spec: &RunSpec) -> Vec<Step> {
-    scenario::possible(steps, &setting(spec), |_| true)
-}
-
-fn setting(spec: &RunSpec) -> Setting {
-    let cluster = ClusterShape { nodes: spec.nodes, keep_quorum: spec.keep_quorum };
-    Setting { cluster, time_limit: spec.time_limit, seed: 0 }
 }

@@ -17,9 +17,7 @@
 //! Free cores run the tries and candidates that come next if the current try does not fail. They are
 //! dropped otherwise, so the result of a sealed run does not depend on the number of jobs.
 
-mod candidates;
-mod ddmin;
-mod minimise;
+mod runner;
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -35,9 +33,9 @@ use serde::{Deserialize, Serialize};
 
 use workloads::plural::counted;
 
-use self::candidates::{Broken, Limits, Reproduction, Runs};
-use self::minimise::Clues;
+use self::runner::{Broken, Limits, Reproduction, Runs};
 use super::Progress;
+use super::candidates::FailureHints;
 use super::rerun::{self, Rerun, RerunOptions};
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::file_tree::remove_folder;
@@ -203,7 +201,8 @@ fn search(
     let last = begun.iter().filter(|begun| failed_at.is_none_or(|end| begun.time <= end));
     let last_step = last.max_by_key(|begun| begun.time).map(|begun| begun.step.clone());
     let start = original.clone().steps(begun.into_iter().map(|begun| begun.step).collect());
-    tried.search(&start, &Clues { time: failed_at, last_step, workload }, &goal.needs);
+    let hints = FailureHints { ended: failed_at, last_step, workload, ..FailureHints::default() };
+    tried.search(&start, &hints, &goal.needs);
     let searched = Searched {
         decided: tried.decided,
         undecided: tried.undecided,

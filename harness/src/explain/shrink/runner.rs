@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 
 use report::exit_code::Exit;
 
-use super::minimise::{Clues, Judge, minimise};
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::jobs::expected;
 use crate::executor::pool::{Pool, Request, cancel_signal};
 use crate::explain::Progress;
+use crate::explain::candidates::{CandidateTest, FailureHints, minimise};
 use crate::explain::oracle::{Oracle, OracleAnswer};
 use crate::failure::FaultsAndSettings;
 use crate::run::RunSpec;
@@ -140,7 +140,12 @@ impl<'a> Runs<'a> {
     }
 
     /// Runs the candidates of [`minimise`], until none is left or no run can be made.
-    pub(super) fn search(&mut self, start: &RunSpec, failure: &Clues, needs: &FaultsAndSettings) {
+    pub(super) fn search(
+        &mut self,
+        start: &RunSpec,
+        failure: &FailureHints,
+        needs: &FaultsAndSettings,
+    ) {
         while self.broken.is_none() {
             let open = Forecast::open(&self.answers, start, failure, needs);
             let Some((_, first)) = open.first() else { break };
@@ -270,7 +275,7 @@ impl Forecast<'_> {
     fn open(
         answers: &HashMap<String, bool>,
         start: &RunSpec,
-        failure: &Clues,
+        failure: &FailureHints,
         needs: &FaultsAndSettings,
     ) -> Vec<(String, RunSpec)> {
         let mut forecast = Forecast { answers, needs, open: Vec::new() };
@@ -279,7 +284,7 @@ impl Forecast<'_> {
     }
 }
 
-impl Judge for Forecast<'_> {
+impl CandidateTest for Forecast<'_> {
     fn fails(&mut self, what: &str, candidate: &RunSpec) -> bool {
         let has = FaultsAndSettings {
             faults: candidate.steps.iter().filter_map(Step::class).collect(),
@@ -328,7 +333,7 @@ mod tests {
     /// Fails if it has the steps at 20 s and at 70 s. Notes the candidates, each once.
     struct TwoSteps(Vec<RunSpec>);
 
-    impl Judge for TwoSteps {
+    impl CandidateTest for TwoSteps {
         fn fails(&mut self, _: &str, candidate: &RunSpec) -> bool {
             if !self.0.contains(candidate) {
                 self.0.push(candidate.clone());
@@ -350,17 +355,29 @@ mod tests {
             .duration(Duration::from_secs(600))
             .steps((1..50).map(step).collect());
         let mut sequential = TwoSteps(Vec::new());
-        assert_eq!(minimise(start.clone(), &Clues::default(), &mut sequential).steps.len(), 2);
+        assert_eq!(
+            minimise(start.clone(), &FailureHints::default(), &mut sequential).steps.len(),
+            2
+        );
 
         let mut in_rounds = TwoSteps(Vec::new());
         let mut answers = HashMap::new();
         assert_eq!(
-            Forecast::open(&answers, &start, &Clues::default(), &FaultsAndSettings::default())
-                .len(),
+            Forecast::open(
+                &answers,
+                &start,
+                &FailureHints::default(),
+                &FaultsAndSettings::default()
+            )
+            .len(),
             OPEN_MAX
         );
-        while let open @ [_, ..] =
-            &Forecast::open(&answers, &start, &Clues::default(), &FaultsAndSettings::default())[..]
+        while let open @ [_, ..] = &Forecast::open(
+            &answers,
+            &start,
+            &FailureHints::default(),
+            &FaultsAndSettings::default(),
+        )[..]
         {
             for (what, candidate) in open {
                 let fails = in_rounds.fails(what, candidate);
