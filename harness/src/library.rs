@@ -23,7 +23,7 @@ use workloads::workload::{Interface, Workload};
 
 use crate::cli::{guarded, unreadable_run};
 use crate::executor::child_runs::ChildRuns;
-use crate::explain::Progress;
+use crate::explain::Verbosity;
 use crate::explain::shrink::{ShrinkSpec, Shrunk, shrink};
 use crate::explain::why::{Explained, WhySpec, why};
 use crate::run::prepare::resolved::ResolvedRun;
@@ -193,13 +193,13 @@ fn work_for_parent(registry: Registry, task: &str) -> anyhow::Result<i32> {
         Task::Shrink(spec) => {
             spec.rerun.restore_files(&spec.run).map_err(unreadable_run)?;
             let shrunk =
-                shrink(&ChildRuns::prepare()?, &spec, Progress::Silent).map_err(unreadable_run)?;
+                shrink(&ChildRuns::prepare()?, &spec, Verbosity::Silent).map_err(unreadable_run)?;
             answer(&shrunk, &shrunk.tally)
         }
         Task::Why(spec) => {
             spec.rerun.restore_files(&spec.run).map_err(unreadable_run)?;
             let explained =
-                why(&ChildRuns::prepare()?, &spec, Progress::Silent).map_err(unreadable_run)?;
+                why(&ChildRuns::prepare()?, &spec, Verbosity::Silent).map_err(unreadable_run)?;
             answer(&explained, &explained.tally)
         }
     }

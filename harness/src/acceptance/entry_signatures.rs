@@ -1,20 +1,23 @@
-//! The signatures that an entry lists for a group of failures.
+//! Chooses the signatures that an accepted entry lists for a group of failures.
 
 use crate::failure::Signature;
 
-/// The signatures of a group as an entry lists them.
+/// The signatures of a group of failures, split into the two lists of an accepted entry.
 #[derive(Debug, Default)]
 pub(crate) struct EntrySignatures {
+    /// The signatures that identify the defect. Each is accepted on its own.
     pub(crate) failures: Vec<Signature>,
-    /// Those that many defects have, and that are therefore accepted only beside one of `failures`.
+    /// Unspecific signatures that many defects cause, such as a failed recovery. They are accepted
+    /// only in a run that also has one of `failures`.
     pub(crate) consequences: Vec<Signature>,
 }
 
 impl EntrySignatures {
-    /// Adds the signatures of a group, its lead first.
+    /// Sorts the signatures of `group` into `failures` and `consequences`, together with their
+    /// milder forms. The primary failure must come first in `group`.
     pub(crate) fn add(&mut self, group: &[Signature]) {
         let Some(lead) = group.first() else { return };
-        // The entry of an exit strikes its failed recovery without listing it.
+        // An entry for an exit suppresses the resulting failed recovery without listing it.
         for signature in group.iter().filter(|it| *it == lead || !it.follows_exit()) {
             // A workload without a more exact anomaly also fails when it runs alone.
             let is_more_exact = |other: &Signature| {

@@ -1,4 +1,4 @@
-//! The file of accepted findings.
+//! Reads and edits `accepted-findings.toml`, in which a team lists its known defects.
 
 use std::path::{Path, PathBuf};
 
@@ -12,11 +12,11 @@ use super::{Accepted, Entry};
 use crate::acceptance::released;
 use crate::usage::BadUsage;
 
-/// The file that is read if no other is named.
-const USUAL_FILE: &str = "accepted-findings.toml";
+/// The name of the file of accepted findings if `--accepted` is not given.
+const DEFAULT_FILE: &str = "accepted-findings.toml";
 const FORMAT: u32 = 1;
-/// The beginning of a new file.
-const HEAD: &str = "# Known defects that do not fail `hunt`, `suite` and `merge`. An entry accepts its failures in\n\
+/// The text with which a newly created file of accepted findings begins.
+const NEW_FILE_HEADER: &str = "# Known defects that do not fail `hunt`, `suite` and `merge`. An entry accepts its failures in\n\
     # the runs that had its faults and settings. Delete it once `confirm` no longer sees the defect.\nformat = 1\n";
 
 /// The option that names the file.
@@ -28,9 +28,10 @@ pub(crate) struct AcceptedFile {
     pub(crate) path: Option<PathBuf>,
 }
 
+/// The top level of the TOML file. `T` is the type as which each `[[accepted]]` table is read.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Stored<T> {
+struct AcceptedToml<T> {
     #[serde(skip_serializing)]
     format: u32,
     #[serde(default = "Vec::new")]
@@ -39,12 +40,13 @@ struct Stored<T> {
 
 impl AcceptedFile {
     pub(crate) fn path(&self) -> &Path {
-        self.path.as_deref().unwrap_or(USUAL_FILE.as_ref())
+        self.path.as_deref().unwrap_or(DEFAULT_FILE.as_ref())
     }
 
-    /// The file beside this description, if no file is named and the working directory has none.
+    /// Falls back to the file in the folder of the adapter file `description`, if `--accepted` is
+    /// not given and the working directory has no file of accepted findings.
     pub(crate) fn or_beside(&self, description: Option<&Path>) -> AcceptedFile {
-        let beside = description.map(|path| path.with_file_name(USUAL_FILE));
+        let beside = description.map(|path| path.with_file_name(DEFAULT_FILE));
         AcceptedFile {
             path: self
                 .path
@@ -53,7 +55,7 @@ impl AcceptedFile {
         }
     }
 
-    /// Reads the entries. Only the usual file may be missing.
+    /// Reads the accepted findings. A missing file is an error only if `--accepted` named it.
     pub(crate) fn read(&self) -> Result<Accepted, BadUsage> {
         if self.path.is_none() && self.path().symlink_metadata().is_err() {
             return Ok(Accepted::default());
@@ -61,13 +63,13 @@ impl AcceptedFile {
         self.parse(&self.text()?)
     }
 
-    /// Appends an entry, or puts it in the place of the entry at the position `replaced`. The rest of
-    /// the file and all comments stay.
+    /// Appends `entry` to the file, or overwrites the entry at the position `replaced`. The rest of
+    /// the file and all comments are preserved.
     pub(crate) fn write(&self, entry: Entry, replaced: Option<usize>) -> anyhow::Result<()> {
         entry.check().map_err(BadUsage)?;
-        let mut text = if self.path().exists() { self.text()? } else { HEAD.to_owned() };
+        let mut text = if self.path().exists() { self.text()? } else { NEW_FILE_HEADER.to_owned() };
         let line_end = if text.contains("\r\n") { "\r\n" } else { "\n" };
-        let new = toml::to_string(&Stored { format: FORMAT, accepted: vec![entry] })?
+        let new = toml::to_string(&AcceptedToml { format: FORMAT, accepted: vec![entry] })?
             .replace('\n', line_end);
         let starts = Vec::from_iter(
             self.stored::<Spanned<toml::Table>>(&text)?.iter().map(|entry| entry.span().start),
@@ -102,7 +104,7 @@ impl AcceptedFile {
     }
 
     fn stored<T: serde::de::DeserializeOwned>(&self, text: &str) -> Result<Vec<T>, BadUsage> {
-        let stored: Stored<T> =
+        let stored: AcceptedToml<T> =
             toml::from_str(text).map_err(|error| self.refusal(&error.to_string()))?;
         if stored.format != FORMAT {
             return Err(self
@@ -143,7 +145,7 @@ mod tests {
     use crate::failure::Evidence;
 
     const WHOLE: &str = "check = 'linearizable', anomaly = 'not-linearizable'";
-    /// As release dbbe8669 wrote it.
+    /// A file of accepted findings in the format of release dbbe8669.
     const RELEASED: &str = "[[accepted]]\nissue = 'old'\n[accepted.finding]\ntitle = 'Crash'\nsystem = 'db'\n\
         [accepted.finding.needs]\nfaults = ['restart']\nsettings = []\n# why\n[[accepted.finding.symptoms]]\n\
         kind = 'crash: # logged: panic: page # is lost'\nanomalies = []\nquoted = true\n[accepted.scenario]\nformat = 1\n";
@@ -163,7 +165,7 @@ mod tests {
         let crash = "check = 'crash', message = 'panic: page # is lost', location = 'main.get'";
         let accepted = file.read().unwrap();
         assert_eq!(accepted.remaining(&Evidence::example(&["kill"], &[crash])), []);
-        assert!(accepted.entries[0].too_wide().unwrap().contains("accept old` narrows it"));
+        assert!(accepted.entries[0].too_wide_warning().unwrap().contains("accept old` narrows it"));
 
         file.write(Entry::example(&["kill"], &[crash]), Some(0)).unwrap();
         let entries = file.read().unwrap().entries;
@@ -171,7 +173,7 @@ mod tests {
             Vec::from_iter(entries.iter().map(|entry| &entry.failures[0].check)),
             ["crash", "linearizable"]
         );
-        assert_eq!(entries[0].too_wide(), None);
+        assert_eq!(entries[0].too_wide_warning(), None);
         let text = std::fs::read_to_string(file.path()).unwrap();
         assert!(text.starts_with("\u{feff}# ours\r\n") && text.contains("# why\r\n"), "{text}");
     }
@@ -179,7 +181,7 @@ mod tests {
     #[test]
     fn an_entry_for_a_whole_check_is_refused_also_if_it_was_written_by_hand() {
         let folder = tempfile::tempdir().unwrap();
-        let file = AcceptedFile { path: Some(folder.path().join(USUAL_FILE)) };
+        let file = AcceptedFile { path: Some(folder.path().join(DEFAULT_FILE)) };
         let refusal = "would cover every failure of the check linearizable";
         assert!(
             file.write(Entry::example(&[], &[WHOLE]), None)

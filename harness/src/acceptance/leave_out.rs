@@ -1,4 +1,4 @@
-//! The trigger of an accepted defect, which a search leaves out.
+//! [`LeftOut`]: what a search avoids, so that it does not hit an accepted defect again and again.
 
 use std::str::FromStr;
 
@@ -6,15 +6,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::failure::RunConditions;
 
-/// Its text is such as `operation:read-put`.
+/// An operation, workload, fault or setting that triggers an accepted defect, and that searches
+/// therefore avoid. Written as `KIND:NAME`, such as `operation:read-put`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub(crate) enum LeftOut {
     Operation(String),
     Workload(String),
-    /// A kind of fault.
+    /// A kind of fault, such as `power-loss`.
     Fault(String),
-    /// `NAME=VALUE`.
+    /// A value of a setting of the system, as `NAME=VALUE`.
     Setting(String),
 }
 
@@ -28,7 +29,7 @@ impl LeftOut {
         }
     }
 
-    /// Such as `the operation read-put`.
+    /// A phrase for messages, such as `the operation read-put`.
     pub(crate) fn words(&self) -> String {
         format!("the {}", String::from(self.clone()).replacen(':', " ", 1))
     }

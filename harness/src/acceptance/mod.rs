@@ -1,5 +1,14 @@
-//! Failures that do not fail a night: accepted findings of a team, and documented behaviour of a
-//! system. Whether an entry strikes a failure depends only on the entry and on the run.
+//! Decides which failures are known, and so do not fail a campaign: the findings that a team has
+//! accepted, and the documented behaviour of a system. Whether an [`Entry`] suppresses a failure
+//! depends only on the entry and on the [`Evidence`] of the run.
+//!
+//! | file | job |
+//! |---|---|
+//! | `mod.rs` | [`Entry`] and [`Accepted`]: match failures, and refuse entries that are too wide |
+//! | `file.rs` | reads and edits `accepted-findings.toml` |
+//! | `entry_signatures.rs` | chooses the signatures that a new entry lists |
+//! | `leave_out.rs` | what searches avoid because of an entry |
+//! | `released.rs` | converts the entries that earlier releases wrote |
 
 mod entry_signatures;
 mod file;
@@ -25,7 +34,9 @@ use crate::run::process::command_line;
 use crate::scenario::{Identity, Rate, Scenario};
 use crate::usage::BadUsage;
 
-/// An `[[accepted]]` of a team's file, or a `[[documented]]` of a description.
+/// One known defect or documented behaviour, with the conditions under which its failures are
+/// suppressed. Read from an `[[accepted]]` table in the file of accepted findings, or from a
+/// `[[documented]]` table in an adapter file.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub(crate) struct Entry {
@@ -33,47 +44,52 @@ pub(crate) struct Entry {
     pub(crate) issue: String,
     pub(crate) title: String,
     pub(crate) system: String,
-    /// A run must have had all of these.
+    /// The fault classes that a run must all have had for the entry to apply.
     pub(crate) faults: BTreeSet<FaultClass>,
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) settings: BTreeSet<String>,
-    /// It holds only for runs with so many nodes or more.
+    /// Minimum number of nodes of a run to which the entry applies.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) nodes_min: Option<u16>,
-    /// A search does not use these, and the entry holds only for runs with one of them.
+    /// What searches avoid because of this defect. If the list is not empty, the entry applies only
+    /// to runs that had one of its items.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) leave_out: Vec<LeftOut>,
-    /// See [`Identity::idle_steps`].
+    /// The numbers, from 1, of the steps of `scenario` that had no effect in the failed run.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) idle_steps: BTreeSet<usize>,
     pub(crate) failures: Vec<Signature>,
-    /// These are struck only in a run that has one of `failures`.
+    /// Signatures that are suppressed only in a run that also has one of `failures`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) consequences: Vec<Signature>,
     pub(crate) rate: Option<Rate>,
-    /// A run that is expected to fail.
+    /// The scenario that reproduces the defect, and is expected to fail until the defect is fixed.
     pub(crate) scenario: Option<Scenario>,
-    /// Release dbbe8669 wrote this table in place of the fields above.
+    /// The `finding` table, which release dbbe8669 wrote in place of the fields above. Converted
+    /// when the file is read.
     #[serde(skip_serializing, rename = "finding")]
     pub(crate) released: Option<Identity>,
+    /// Whether the entry comes from a `[[documented]]` table of an adapter file.
     #[serde(skip)]
     pub(crate) is_documented: bool,
 }
 
-/// The name by which results refer to an entry.
+/// The title and the link by which reports refer to an [`Entry`].
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Label {
     pub(crate) title: String,
     pub(crate) issue: String,
 }
 
+/// All entries in force for a command: accepted findings and documented behaviour.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Accepted {
     pub(crate) entries: Vec<Entry>,
 }
 
 impl Entry {
-    /// The entry for a finding. If its trigger is not isolated, the entry asks for all that its run had.
+    /// Creates the entry that accepts `finding`. If no trigger was isolated, the entry requires all
+    /// faults and settings of the failed run.
     pub(crate) fn new(issue: String, finding: Identity, scenario: Scenario) -> Entry {
         let FaultsAndSettings { faults, mut settings } =
             finding.needs.or(finding.had).unwrap_or_default();
@@ -93,7 +109,8 @@ impl Entry {
         }
     }
 
-    /// Its scenario with its finding; none if it has no scenario.
+    /// The scenario of the entry, with a `[finding]` table that says which failures to expect.
+    /// `None` if the entry has no scenario.
     pub(crate) fn kept_test(&self) -> Option<Scenario> {
         let mut scenario = self.scenario.clone()?;
         scenario.finding = Some(Identity {
@@ -117,29 +134,35 @@ impl Entry {
         Label { title: self.title.clone(), issue: self.issue.clone() }
     }
 
-    fn holds_for(&self, run: &RunConditions) -> bool {
+    /// Whether `run` has the entry's system, enough nodes, and an item of `leave_out` if that list
+    /// has any.
+    fn applies_to(&self, run: &RunConditions) -> bool {
         self.system == run.system
             && self.nodes_min.zip(run.nodes).is_none_or(|(least, nodes)| nodes >= least)
             && (self.leave_out.is_empty() || self.leave_out.iter().any(|part| part.is_in(run)))
     }
 
+    /// Whether the entry lists `failure`, and `run` had the required faults and settings before
+    /// that failure.
     fn suppresses(&self, failure: &Signature, run: &Evidence) -> bool {
         let lists = |list: &[Signature], seen: &Signature| list.iter().any(|own| own.covers(seen));
         let has_occurred = || run.failures.iter().any(|seen| lists(&self.failures, seen));
         let had = run.had_before(std::slice::from_ref(failure));
-        // Wrong data does not say its cause, and a stronger fault has its own ways to lose data.
-        let needs_same_class = failure.is_of_data()
+        // Wrong data does not reveal its cause, and a stronger fault has its own ways to lose data.
+        // So an entry for a restart must not suppress a loss after a power loss.
+        let needs_same_class = failure.is_wrong_data()
             && !failure.is_stale_read()
             && !self.is_documented
             && self.released.is_none();
-        self.holds_for(&run.conditions)
+        self.applies_to(&run.conditions)
             && had.meet(&self.needs())
             && (!needs_same_class || self.faults.is_subset(&had.faults))
             && (lists(&self.failures, failure)
                 || lists(&self.consequences, failure) && has_occurred())
     }
 
-    /// The reason why it holds for no run of this system with these settings.
+    /// Explains why the entry cannot apply to any run of `system` with the `constant` settings.
+    /// `None` if the entry may apply.
     pub(crate) fn mismatch(
         &self,
         system: &str,
@@ -159,8 +182,9 @@ impl Entry {
             .map(|setting| format!("these runs have {setting}"))
     }
 
-    /// A sentence if it would strike failures of other defects.
-    pub(crate) fn too_wide(&self) -> Option<String> {
+    /// A warning for the user if the entry is so unspecific that it would also suppress failures of
+    /// other defects.
+    pub(crate) fn too_wide_warning(&self) -> Option<String> {
         let is_silent = |failure: &&Signature| {
             failure.check == CRASH && failure.message.is_none() && failure.location.is_none()
         };
@@ -192,7 +216,8 @@ impl Entry {
         })
     }
 
-    /// A sentence about the things that a search leaves out.
+    /// A note for the user on what searches no longer test because of `leave_out`. `None` if that
+    /// list is empty.
     pub(crate) fn not_tested(&self) -> Option<String> {
         let parts = Vec::from_iter(self.leave_out.iter().map(LeftOut::words));
         let settings = Vec::from_iter(&self.settings);
@@ -204,12 +229,14 @@ impl Entry {
         (!parts.is_empty()).then(|| format!("no longer tested: {}{condition}", words::list(&parts)))
     }
 
-    /// Whether runs for which it does not hold can keep all that it leaves out.
+    /// Whether `leave_out` lists only faults. Runs to which the entry does not apply can then still
+    /// inject those faults.
     pub(crate) fn leaves_out_only_faults(&self) -> bool {
         self.leave_out.iter().all(|part| matches!(part, LeftOut::Fault(_)))
     }
 
-    /// Refuses an entry that would turn a check off in all runs, given that the failure needs these.
+    /// Refuses an entry that would turn a check off in all runs: its signature names only the
+    /// check, and the failure `needs` no fault and no setting.
     pub(crate) fn check_width(&self, needs: &FaultsAndSettings) -> Result<(), String> {
         let whole = self.failures.iter().find(|failure| failure.is_whole_check());
         match whole
@@ -268,7 +295,8 @@ impl Entry {
 }
 
 impl Accepted {
-    /// The first entry that strikes this failure of a run.
+    /// The first entry that suppresses `failure` in `run`. A failed recovery that follows exits of
+    /// nodes is suppressed only if all those exits are.
     pub(crate) fn entry_for(&self, failure: &Signature, run: &Evidence) -> Option<&Entry> {
         let first = |failure: &Signature, run: &Evidence| {
             self.entries.iter().find(|entry| entry.suppresses(failure, run))
@@ -279,7 +307,8 @@ impl Accepted {
             return exits.try_fold(None, |_, exit| first(exit, run).map(Some))?;
         }
         first(failure, run).or_else(|| {
-            // Earlier stale reads that are accepted themselves need not be the beginning of this failure.
+            // Earlier stale reads that are accepted themselves need not be the beginning of this
+            // failure.
             let stale_read = failure.as_stale_read().filter(|stale| first(stale, run).is_some())?;
             let mut later = run.clone();
             later.early.retain(|early| early.failure != stale_read);
@@ -287,7 +316,7 @@ impl Accepted {
         })
     }
 
-    /// The failures of a run that no entry strikes.
+    /// The failures of `run` that no entry suppresses.
     pub(crate) fn remaining(&self, run: &Evidence) -> Vec<Signature> {
         run.failures
             .iter()
@@ -296,7 +325,8 @@ impl Accepted {
             .collect()
     }
 
-    /// The strongest class of fault of each entry that a team has for this system.
+    /// The fault classes that trigger accepted defects of `system`: the strongest class of each
+    /// entry. Documented behaviour and entries with `leave_out` are ignored.
     pub(crate) fn triggers(&self, system: &str) -> BTreeSet<FaultClass> {
         let own = self
             .entries
@@ -305,21 +335,21 @@ impl Accepted {
         own.filter_map(|entry| entry.faults.last().copied()).collect()
     }
 
-    /// Whether an entry accepts a crash of this system.
+    /// Whether any entry accepts a crash of `system`.
     pub(crate) fn has_crash_of(&self, system: &str) -> bool {
         let own = self.entries.iter().filter(|entry| entry.system == system);
         let mut failures = own.flat_map(|entry| entry.failures.iter().chain(&entry.consequences));
         failures.any(|failure| failure.check == crate::failure::CRASH)
     }
 
-    /// Adds the documented behaviour of a system.
+    /// Adds the `[[documented]]` entries of the adapter file `description`.
     pub(crate) fn and_documented(mut self, description: &Adapter) -> Result<Accepted, BadUsage> {
         self.entries.extend(documented(description)?);
         Ok(self)
     }
 }
 
-/// Each `[[documented]]` of a description.
+/// Parses and validates the `[[documented]]` tables of the adapter file `description`.
 pub(crate) fn documented(description: &Adapter) -> Result<Vec<Entry>, BadUsage> {
     let read = |table: &toml::Table| {
         let entry: Entry =
@@ -356,7 +386,7 @@ pub(crate) fn documented(description: &Adapter) -> Result<Vec<Entry>, BadUsage> 
         .collect()
 }
 
-/// Such as `Stale read on n2 during a partition (https://...)`.
+/// Formats the label as `Stale read on n2 during a partition (https://...)`.
 impl fmt::Display for Label {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(&output::one_line(&format!("{} ({})", self.title, self.issue)))
@@ -365,7 +395,7 @@ impl fmt::Display for Label {
 
 #[cfg(test)]
 impl Entry {
-    /// An entry for the runs of [`Evidence::example`].
+    /// For tests: an entry that applies to the runs of [`Evidence::example`].
     pub(crate) fn example(needs: &[&str], failures: &[&str]) -> Entry {
         let Evidence { conditions, failures, .. } = Evidence::example(needs, failures);
         let finding = Identity {

@@ -1,6 +1,8 @@
-//! Converts the symptoms that release dbbe8669 and earlier releases stored to signatures. Pure.
+//! Converts failures as release dbbe8669 and earlier releases stored them ([`Symptom`]) to
+//! signatures. Pure.
 //!
-//! A symptom is the beginning of a sentence without its numbers, so its signatures have wildcards.
+//! A symptom is only the beginning of a sentence, without its numbers, so the resulting signatures
+//! contain wildcards.
 
 use crate::acceptance::EntrySignatures;
 use crate::failure::{
@@ -10,7 +12,8 @@ use crate::failure::{
 use crate::run::logs::crash_report::PANICKED;
 use crate::scenario::{Damage, Identity, Scenario, Symptom};
 
-/// The finding of a scenario with signatures, whichever release wrote it.
+/// Replaces the old-style symptoms of `finding` with signatures. A finding without symptoms stays
+/// as it is.
 pub(crate) fn upgraded(mut finding: Identity, scenario: &Scenario) -> Identity {
     let workloads = scenario.options.get("workload").unwrap_or_else(|| "register".to_owned());
     let workloads = Vec::from_iter(crate::run::combined::parts(&workloads));
@@ -21,7 +24,8 @@ pub(crate) fn upgraded(mut finding: Identity, scenario: &Scenario) -> Identity {
             .into_iter()
             .for_each(|form| named.add(&[form]));
         if symptom.kind.starts_with(CRASH) {
-            // A crash hid the recovery, and an exit hid the panic before it.
+            // In those releases a crash masked the failed recovery, and an exit masked the panic
+            // before it.
             named.consequences.push(Signature::any_of_check(RECOVERY));
             named.consequences.extend((!symptom.quoted).then(|| Signature::any_of_check(CRASH)));
         }
@@ -34,7 +38,8 @@ pub(crate) fn upgraded(mut finding: Identity, scenario: &Scenario) -> Identity {
     Identity { failures: named.failures, consequences: named.consequences, ..finding }
 }
 
-/// `title` may have the location of a panic. Without workloads, the signatures hold for any.
+/// The signatures that match the failures which `symptom` stood for. The finding's `title` may
+/// supply the location of a panic. If `workloads` is empty, the signatures match any workload.
 pub(crate) fn signatures(symptom: &Symptom, title: &str, workloads: &[&str]) -> Vec<Signature> {
     let (check, words) = symptom.kind.split_once(": ").unwrap_or((&symptom.kind, ""));
     let any = Signature::any_of_check(check);
@@ -55,7 +60,7 @@ pub(crate) fn signatures(symptom: &Symptom, title: &str, workloads: &[&str]) -> 
     if symptom.damage == Some(Damage::Stale) {
         all.push(with(STALE_READ));
     } else if all.is_empty() && check == "linearizable" {
-        // It says so little that it holds only where it was seen.
+        // This symptom is so unspecific that it is limited to the workloads in which it was seen.
         all.extend(workloads.iter().map(|name| Signature {
             workload: Some((*name).to_owned()),
             ..with(NOT_LINEARIZABLE)
@@ -71,7 +76,7 @@ pub(crate) fn signatures(symptom: &Symptom, title: &str, workloads: &[&str]) -> 
     all
 }
 
-/// `words` are such as `# logged: panic: page # is lost`.
+/// The signatures for the stored text of a crash, such as `# logged: panic: page # is lost`.
 fn crashes(words: &str, title: &str) -> Vec<Signature> {
     let any = Signature::any_of_check(CRASH);
     if let Some(rest) = words.strip_prefix("# had a child process that died of ") {

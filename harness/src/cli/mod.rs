@@ -17,7 +17,7 @@ use self::subcommand::Subcommand;
 pub(crate) use self::subcommand::unreadable_run;
 #[doc(hidden)]
 pub use crate::compat::cli::*;
-use crate::executor::pool::NotMade;
+use crate::executor::pool::NoResultsError;
 use crate::run::RunSpec;
 use crate::run::prepare::moved;
 use crate::run::spec::adapter_options;
@@ -100,7 +100,8 @@ pub(crate) fn guarded(command: impl FnOnce() -> anyhow::Result<i32>) -> i32 {
 /// Prints an error, and returns the exit code that follows from its type.
 fn reported(error: &anyhow::Error) -> i32 {
     output::note(&format!("error: {}", output::chain(error.as_ref())));
-    let is_refused = error.downcast_ref::<NotMade>().is_some_and(|run| run.exit == Exit::BadUsage);
+    let is_refused =
+        error.downcast_ref::<NoResultsError>().is_some_and(|run| run.exit == Exit::BadUsage);
     if error.is::<BadUsage>() || is_refused { Exit::BadUsage } else { Exit::HarnessFailure }.code()
 }
 

@@ -195,12 +195,12 @@ impl Search {
         let Some(run) = Pool::new(runs, 1).one((), request).context("make a run")? else {
             return Ok(None);
         };
-        ensure!(!matches!(run.exit, Exit::BadUsage | Exit::HarnessFailure), run.not_made());
+        ensure!(!matches!(run.exit, Exit::BadUsage | Exit::HarnessFailure), run.no_results_error());
         let evidence = run.evidence_of_history(FaultEffects::Optional);
         match Standing::of(&evidence, &accepted.remaining(&evidence), None) {
-            Standing::Valid => {
-                judge.harmless_refusals.extend(repetition::refused_calls(run.judged_folder()?))
-            }
+            Standing::Valid => judge
+                .harmless_refusals
+                .extend(repetition::refused_calls(run.folder_with_results()?)),
             Standing::Failed => bail!(BadUsage(format!(
                 "the run is {evidence} without a crash\nhint: `{} shrink` for such runs",
                 program::command()
@@ -212,7 +212,7 @@ impl Search {
                 return Ok(None);
             }
         }
-        let mut events = sealed_world::observed(run.judged_folder()?)?.events;
+        let mut events = sealed_world::observed(run.folder_with_results()?)?.events;
         run.remove();
         let times = START.as_nanos() as i64..self.end.as_nanos() as i64;
         events.retain(|event| {

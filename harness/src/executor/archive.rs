@@ -1,4 +1,4 @@
-//! The requests of `prune` and `site` to suites and searches, and their results.
+//! The types through which `prune` and `site` work on the stored campaigns of suites and searches.
 
 use std::num::NonZeroUsize;
 use std::path::Path;
@@ -21,47 +21,49 @@ pub(crate) struct Retention {
     pub(crate) keep_valid: usize,
 }
 
-/// The effect on one suite, or on the searches.
+/// What `prune` did to the stored campaigns of one suite, or of the searches.
 #[derive(Debug, Default)]
 pub(crate) struct Pruned {
-    /// Number of nights that are left.
+    /// Number of campaigns that were kept.
     pub(crate) kept: usize,
-    /// Number of removed nights.
+    /// Number of campaigns that were removed.
     pub(crate) nights: usize,
-    /// Number of valid runs that were removed from the nights that are left.
+    /// Number of valid runs that were removed from the kept campaigns.
     pub(crate) runs: u64,
 }
 
 impl Pruned {
-    /// Removes a night as [`CampaignFolder::remove`] does, unless a process works in it. Returns whether it did.
+    /// Removes a campaign with [`CampaignFolder::remove`] and counts it. Returns false, and removes
+    /// nothing, if another process has locked the campaign's folder.
     pub(crate) fn remove(
         &mut self,
-        night: &CampaignFolder,
+        campaign: &CampaignFolder,
         is_own: impl Fn(&Path) -> bool,
     ) -> anyhow::Result<bool> {
-        let Ok(_lock) = FolderLock::take(&night.path) else { return Ok(false) };
-        if !night.remove(is_own)? {
-            output::note(&format!("{} keeps the files that are yours", night.path.display()));
+        let Ok(_lock) = FolderLock::take(&campaign.path) else { return Ok(false) };
+        if !campaign.remove(is_own)? {
+            output::note(&format!("{} keeps the files that are yours", campaign.path.display()));
         }
         self.nights += 1;
         Ok(true)
     }
 }
 
-/// One run of a suite, or one search.
-pub(crate) struct ExportedNight {
-    /// The name of its folder.
+/// The summary of one campaign (an execution of a suite, or a search) for the index page of `site`.
+pub(crate) struct ExportedCampaign {
+    /// The name of the campaign's folder, such as `2026-11-22`.
     pub(crate) name: String,
     pub(crate) age: CreationOrder,
     pub(crate) exit: Exit,
-    /// Its result in a few words.
+    /// The result of the campaign in a few words.
     pub(crate) word: &'static str,
-    /// The number of runs, in a sentence.
+    /// A sentence that gives the number of runs.
     pub(crate) totals: String,
-    /// A line for each failure.
+    /// One line of text for each failure of the campaign.
     pub(crate) failures: Vec<String>,
-    /// The folder of the first run of each failure, relative to that of the night.
+    /// The folder of the first run of each failure, relative to the campaign's folder.
     pub(crate) runs: Vec<String>,
-    /// The same for repetitions and further examples.
+    /// The folders of repetitions and further examples of the failures, relative to the campaign's
+    /// folder.
     pub(crate) further_runs: Vec<String>,
 }

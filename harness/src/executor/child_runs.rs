@@ -1,7 +1,8 @@
-//! Runs in child processes, each with fresh namespaces.
+//! Starts runs as child processes, each with fresh namespaces, and handles the signals that stop
+//! them.
 //!
-//! Each child has its own process group, so that Ctrl-C reaches only this process, which passes it
-//! on once. If this process is killed, its children are killed too.
+//! Each child has its own process group, so that Ctrl-C reaches only this process, which forwards
+//! the signal once. If this process is killed, its children are killed too.
 
 use std::cell::Cell;
 use std::ffi::OsString;
@@ -23,35 +24,36 @@ use report::exit_code::Exit;
 use crate::host;
 use crate::run::process::{command_line, overtime};
 
-/// Signals that stop a run. They are blocked, and received by [`ChildRuns::wait_until`] together
-/// with SIGCHLD.
-const PASSED_ON: [Signal; 3] = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP];
+/// The signals that stop a run, and that are forwarded to child runs. They are blocked in this
+/// process, and received by [`ChildRuns::wait_until`] together with SIGCHLD.
+const STOP_SIGNALS: [Signal; 3] = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP];
 
-/// Starts the runs of pools and waits for them. As long as this value exists, only
-/// [`ChildRuns::wait_until`] receives signals.
+/// Starts runs as child processes and waits for them. Creating this value blocks the stop signals,
+/// so that only [`ChildRuns::wait_until`] receives them.
 pub(crate) struct ChildRuns {
     own: PathBuf,
     waited: SigSet,
     /// The original signal mask, which is restored in each child.
     before: SigSet,
     is_stopped: Cell<bool>,
-    /// Pools kill the runs that last beyond this time.
+    /// The time at which every pool kills the runs that are still going.
     pub(super) kill_at: Cell<Option<Instant>>,
 }
 
-/// The reason why a wait ended.
+/// Why [`ChildRuns::wait_until`] returned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum WaitEnd {
-    /// A run may have ended.
+    /// A child process may have exited, or the deadline has passed.
     ChildEnded,
     /// This process was asked to stop.
     Stop(Signal),
 }
 
 impl ChildRuns {
-    /// Must be called while the process has one thread.
+    /// Blocks the stop signals and SIGCHLD. Must be called while the process has one thread, so
+    /// that later threads inherit the signal mask.
     pub(crate) fn prepare() -> io::Result<ChildRuns> {
-        let waited: SigSet = PASSED_ON.into_iter().chain([Signal::SIGCHLD]).collect();
+        let waited: SigSet = STOP_SIGNALS.into_iter().chain([Signal::SIGCHLD]).collect();
         let mut before = SigSet::empty();
         sigprocmask(SigmaskHow::SIG_BLOCK, Some(&waited), Some(&mut before))?;
         Ok(ChildRuns {
@@ -63,17 +65,19 @@ impl ChildRuns {
         })
     }
 
-    /// Lets pools kill every run that lasts beyond this time; none for no limit.
+    /// Sets the time at which every pool kills its remaining runs. `None` removes the limit.
     pub(crate) fn set_deadline(&self, deadline: Option<Instant>) {
         self.kill_at.set(deadline);
     }
 
-    /// Whether a wait has ended with a request to stop.
+    /// Whether [`ChildRuns::wait_until`] has received a stop signal, such as Ctrl-C.
     pub(crate) fn is_stopped(&self) -> bool {
         self.is_stopped.get()
     }
 
-    /// Starts a run with these arguments, and redirects its output to `output`, if given.
+    /// Starts this program with `arguments` as a child process. `output`, if given, receives its
+    /// stdout and stderr. The child creates `overtime_file`, if given, while its cluster needs
+    /// extra time.
     pub(crate) fn start(
         &self,
         arguments: impl IntoIterator<Item = OsString>,
@@ -97,7 +101,8 @@ impl ChildRuns {
         command.spawn()
     }
 
-    /// Lets another program receive the signals that this process blocks.
+    /// Makes `command` start with the original signal mask, so that it receives the signals which
+    /// this process blocks.
     pub(crate) fn unblock_signals_for(&self, command: &mut Command) {
         let before = self.before;
         // SAFETY: sigprocmask is async-signal-safe.
@@ -117,7 +122,8 @@ impl ChildRuns {
             match Errno::result(number).and_then(Signal::try_from) {
                 Ok(Signal::SIGCHLD) | Err(Errno::EAGAIN) => return Ok(WaitEnd::ChildEnded),
                 Ok(Signal::SIGHUP) if hangup_is_ignored() => {}
-                // A closed terminal sends it several times, and a second signal would cut healing short.
+                // A closed terminal sends SIGHUP several times, and a second signal would cut
+                // healing short.
                 Ok(Signal::SIGHUP) if self.is_stopped() => {}
                 Ok(signal) => {
                     self.is_stopped.set(true);
@@ -130,21 +136,23 @@ impl ChildRuns {
     }
 }
 
-/// Passes a signal on to a run. If the run has ended, the next wait notices.
+/// Sends `signal` to the process of a run. Errors are ignored: if the run has exited, the next wait
+/// notices.
 pub(crate) fn pass_on(child: &Child, signal: Signal) {
     let _ = kill(Pid::from_raw(child.id().cast_signed()), signal);
 }
 
-/// Sends a signal to the tracer of a sealed run. While the tracer is stopped, virtual time stands still.
+/// Sends `signal` to the tracer, the process that drives a simulated run. While the tracer is
+/// stopped, virtual time stands still.
 pub(super) fn signal_tracer(run: &Child, signal: Signal) {
     for tracer in host::threads(run.id()).iter().flat_map(|thread| host::children(thread)) {
-        // Its world may have ended.
+        // The simulation may have ended meanwhile.
         let _ = kill(Pid::from_raw(tracer.cast_signed()), signal);
     }
 }
 
-/// The exit of a run. A run that was ended by a signal was stopped from outside, or counts as
-/// a harness failure.
+/// Converts the exit status of a run's process to an [`Exit`]. Death by a stop signal means that
+/// the run was abandoned, and death by any other signal is a failure of the harness.
 pub(crate) fn exit(status: ExitStatus) -> Exit {
     match (status.code(), status.signal()) {
         (Some(code), _) => Exit::from_code(code),

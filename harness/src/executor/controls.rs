@@ -1,6 +1,8 @@
-//! The results of negative controls, and the child process that makes them for a night.
+//! Negative controls: runs that break the system on purpose, to show that the tests would notice.
+//! This module has their results, and starts the child process that executes them for a campaign.
 //!
-//! `doctor` makes the controls. It enters namespaces, which the process of a night must not.
+//! The child process is `doctor`. It enters namespaces, which the process of a campaign must not
+//! do.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -18,51 +20,60 @@ use crate::run::RunSpec;
 use crate::run::logs::node_logs;
 use crate::run::prepare::resolved::ResolvedRun;
 
-/// The files in the folder of the child: a list of [`RunSpec`], and one of [`Control`].
+/// The input file of the child process that executes negative controls: a list of [`RunSpec`].
 pub(crate) const SPECS: &str = "specs.json";
+/// The output file of the child process that executes negative controls: a list of [`Control`].
 pub(crate) const RESULTS: &str = "controls.json";
 const OUTPUT: &str = "output.txt";
-/// Lines of that file that explain a missing result.
+/// Number of lines from the end of the child's output that are quoted if a result is missing.
 const OUTPUT_LINES: usize = 4;
-/// Time for each workload, after which the child is killed.
+/// Time allowed for the negative controls of one workload. The child process is killed when the sum
+/// for all workloads has passed.
 const TIMEOUT: Duration = Duration::from_secs(600);
 
-/// The negative controls of one workload: all nodes are killed, and then lose their data folders.
+/// The result of the negative controls of one workload. The test must notice that all nodes are
+/// killed, and then that their data folders are deleted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Control {
     pub(crate) workload: String,
-    /// The system, settings and world, in a night that has several.
+    /// A label for the system, settings and execution mode, if the campaign tests several
+    /// combinations.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) setting: String,
     pub(crate) observed: Observed,
 }
 
+/// Whether a test noticed that the negative controls broke its system.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Observed {
-    /// No operation succeeded without the nodes, and the loss of their data gave this verdict.
+    /// Both controls worked: no operation succeeded while the nodes were dead, and the loss of
+    /// their data gave `verdict`.
     Noticed { verdict: String },
-    /// No operation succeeded without the nodes. The loss of their data need not show.
+    /// No operation succeeded while the nodes were dead. For the given `reason`, the test is not
+    /// required to notice the loss of their data.
     OutageOnly { reason: String },
-    /// A test template has noticed that its servers were killed, or cannot run without them.
+    /// The user's test commands (a test template) noticed that their servers were killed, or cannot
+    /// run without the servers.
     OfTemplate {
         sentence: String,
-        /// The commands that evaluated `sometimes` assertions and found none true, with those of the
+        /// The commands whose `sometimes` assertions were all false. Each maps to those of its
         /// assertions that no other command found true either.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         idle: BTreeMap<String, BTreeSet<String>>,
     },
-    /// The test commands run only in the containers of the servers, which therefore cannot be killed.
+    /// No negative control is possible: the test commands run in the containers of the servers, so
+    /// killing the servers would kill the commands too.
     Missing,
-    /// The test passes on a broken system.
+    /// The test passed although the system was broken, so its passes mean little.
     Unnoticed {
         reason: String,
         hint: String,
-        /// Whether the cause is data that disk faults cannot reach.
+        /// Whether the cause is that the system keeps its data where disk faults cannot reach it.
         #[serde(default)]
         is_about_disks: bool,
     },
-    /// The cluster did not get so far that it could be broken.
+    /// The negative control could not be executed, for example because the cluster did not start.
     NotMade {
         reason: String,
         /// Whether a node had exited by itself.
@@ -72,7 +83,8 @@ pub(crate) enum Observed {
 }
 
 impl Control {
-    /// Whether a valid run of the workload may prove nothing.
+    /// Whether the negative control went unnoticed or could not be executed. A valid run of the
+    /// workload is then no evidence that the system is correct.
     pub(crate) fn has_failed(&self) -> bool {
         matches!(self.observed, Observed::Unnoticed { .. } | Observed::NotMade { .. })
     }
@@ -104,8 +116,9 @@ fn timeout(spec: &RunSpec) -> Duration {
         + ResolvedRun::resolve(spec.clone()).map(|run| run.time_of_services()).unwrap_or_default()
 }
 
-/// Makes the controls of each specification. Keeps the logs in `folder` if one fails.
-pub(crate) fn make(
+/// Executes the negative controls for each of `specs` in a child process, and returns one result
+/// per spec. Keeps the logs in `folder` if a control fails.
+pub(crate) fn execute(
     runs: &ChildRuns,
     specs: &[RunSpec],
     folder: &Path,

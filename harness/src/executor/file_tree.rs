@@ -1,4 +1,4 @@
-//! Operations on the files of results, with errors that name the path.
+//! File system helpers for folders of results. Their errors name the path.
 
 use std::fs::{self, FileType};
 use std::io;
@@ -8,14 +8,15 @@ use anyhow::Context;
 
 use crate::usage::BadUsage;
 
-/// The names of the folders in a folder of results. Each may hold a suite or the searches.
+/// The names of the subfolders of `results`. Each may hold the campaigns of one suite, or the
+/// searches.
 pub(crate) fn groups(results: &Path) -> Result<Vec<String>, BadUsage> {
     let folders =
         entries(results, FileType::is_dir).map_err(|error| BadUsage(format!("{error:#}")))?;
     Ok(folders.iter().filter_map(|folder| Some(folder.file_name()?.to_str()?.to_owned())).collect())
 }
 
-/// The error for a folder without any night.
+/// The usage error for a folder `results` that contains no campaign.
 pub(crate) fn no_results(results: &Path) -> BadUsage {
     BadUsage(format!(
         "{} has no results of a suite or a search\nhint: name the folder that was their --out",
@@ -23,7 +24,8 @@ pub(crate) fn no_results(results: &Path) -> BadUsage {
     ))
 }
 
-/// The sorted entries of one type. A symbolic link is neither a file nor a folder.
+/// The sorted paths of the entries of `folder` whose type satisfies `is_wanted`. A symbolic link
+/// counts neither as a file nor as a folder.
 pub(crate) fn entries(
     folder: &Path,
     is_wanted: fn(&FileType) -> bool,
@@ -42,7 +44,7 @@ pub(crate) fn entries(
     read().with_context(|| format!("read {}", folder.display()))
 }
 
-/// All files in a folder, and in its folders down to `depth` levels.
+/// All files in `folder` and in its subfolders, down to `depth` levels.
 pub(crate) fn files_below(folder: &Path, depth: usize) -> anyhow::Result<Vec<PathBuf>> {
     let mut files = entries(folder, FileType::is_file)?;
     if depth > 0 {
@@ -53,7 +55,7 @@ pub(crate) fn files_below(folder: &Path, depth: usize) -> anyhow::Result<Vec<Pat
     Ok(files)
 }
 
-/// The sum of the sizes, in bytes.
+/// The sum of the sizes of `files`, in bytes.
 pub(crate) fn total_size(files: &[PathBuf]) -> anyhow::Result<u64> {
     let size = |file: &PathBuf| {
         Ok(fs::metadata(file).with_context(|| format!("read {}", file.display()))?.len())
@@ -61,7 +63,8 @@ pub(crate) fn total_size(files: &[PathBuf]) -> anyhow::Result<u64> {
     files.iter().map(size).sum()
 }
 
-/// Whether a path from a record stays below the folder to which it is relative.
+/// Whether `path` is relative and has no `..`, so that a path read from a record cannot escape the
+/// folder to which it is joined.
 pub(crate) fn is_below(path: &str) -> bool {
     !path.is_empty()
         && Path::new(path).components().all(|part| matches!(part, Component::Normal(_)))
@@ -79,7 +82,7 @@ pub(crate) fn remove_folder(folder: &Path) -> anyhow::Result<()> {
     }
 }
 
-/// Copies a file below `from` to the same place below `to`.
+/// Copies `file`, which lies below the folder `from`, to the same relative path below `to`.
 pub(crate) fn copy_file(file: &Path, from: &Path, to: &Path) -> anyhow::Result<()> {
     let copy = to.join(file.strip_prefix(from)?);
     create_folder(copy.parent().unwrap_or(to))?;
@@ -88,7 +91,7 @@ pub(crate) fn copy_file(file: &Path, from: &Path, to: &Path) -> anyhow::Result<(
     Ok(())
 }
 
-/// Creates a folder, without the files that an earlier command left there.
+/// Creates `folder`, after deleting whatever an earlier command left there.
 pub(crate) fn empty_folder(folder: &Path) -> io::Result<()> {
     let removed = if folder.exists() { std::fs::remove_dir_all(folder) } else { Ok(()) };
     removed.and_then(|()| std::fs::create_dir_all(folder)).map_err(|error| {

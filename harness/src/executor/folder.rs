@@ -1,7 +1,7 @@
-//! The folders of nights: `<out>/<suite or hunt>/<date>/`.
+//! The folders of campaigns: `<out>/<suite or hunt>/<date>/`.
 //!
-//! Users keep copies and notes among them. So only a folder with a date as its name counts as one
-//! that may be continued or removed, and only files with known names are removed from it.
+//! Users keep copies and notes among these folders. So only a folder whose name is a date may be
+//! continued or removed, and only files with known names are removed from it.
 
 use std::cmp::Reverse;
 use std::fs::{self, File, TryLockError};
@@ -17,30 +17,31 @@ use crate::run::records::run_folder::CREATED;
 use crate::run::sealed_world::kept_files;
 use crate::usage::BadUsage;
 
-/// The folder with a folder for each run, in that of a night.
+/// The subfolder of a campaign that holds one folder per run.
 pub(crate) const RUNS: &str = "runs";
 pub(crate) const INDEX: &str = "index.html";
 pub(crate) const SUMMARY: &str = "summary.md";
 pub(crate) const JUNIT: &str = "junit.xml";
 
-/// The files that any night may have.
+/// The files that Breakwater may write into the folder of any kind of campaign.
 const COMMON_FILES: [&str; 6] =
     [CREATED, INDEX, JUNIT, SUMMARY, super::shards::MERGED, super::shards::SHARD];
-/// Most names that are tried for a new folder.
+/// Maximum number of names to try for a new campaign folder, if other processes take names at the
+/// same time.
 const ATTEMPTS_MAX: u16 = 100;
 
-/// The current time, as records have it.
+/// The current time in the format of records: UTC, RFC 3339, whole seconds.
 pub(crate) fn now() -> String {
     jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
 }
 
 #[derive(Serialize, Deserialize)]
 struct Created {
-    /// UTC, RFC 3339.
+    /// When the campaign's folder was created, in UTC and RFC 3339.
     time: String,
 }
 
-/// The parts of a name such as `2026-11-22.2`.
+/// The parsed name of a campaign folder. `2026-11-22.2` is the second campaign of that day.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct DatedName {
     date: jiff::civil::Date,
@@ -48,7 +49,7 @@ struct DatedName {
 }
 
 impl DatedName {
-    /// None for a name that Breakwater does not give.
+    /// Parses the name of a campaign folder. `None` if Breakwater would not have generated `name`.
     fn parse(name: &str) -> Option<DatedName> {
         let (date, number) = name.split_once('.').unwrap_or((name, "1"));
         let dated = DatedName { date: date.parse().ok()?, number: number.parse().ok()? };
@@ -63,21 +64,22 @@ impl DatedName {
     }
 }
 
-/// The place of a night among others; a later one is greater.
+/// A sort key that orders campaigns by the time of their creation, oldest first.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct CreationOrder {
-    /// The recorded time. Earlier versions recorded none, and their nights have only a date.
+    /// The recorded creation time, or only the date for campaigns of earlier releases, which
+    /// recorded no time.
     time: Option<String>,
     name: Option<DatedName>,
 }
 
-/// All nights of one suite, or all searches.
+/// The folder that holds all campaigns of one suite, or all searches.
 #[derive(Debug, Clone)]
 pub(crate) struct CampaignFolders {
     root: PathBuf,
 }
 
-/// The folder of one night.
+/// The folder of one campaign: one execution of `suite`, `hunt` or `crash-points`.
 #[derive(Debug, Clone)]
 pub(crate) struct CampaignFolder {
     pub(crate) path: PathBuf,
@@ -95,30 +97,31 @@ impl CampaignFolders {
         &self.root
     }
 
-    /// The name of the suite, or `hunt`, unless the user has renamed the folder.
+    /// The name of the parent folder of the campaigns: the name of the suite, or `hunt`, unless the
+    /// user has renamed the folder.
     pub(crate) fn group(&self) -> &str {
         self.root.file_name().and_then(|name| name.to_str()).unwrap_or_default()
     }
 
-    /// All folders, newest first.
+    /// All campaign folders, newest first, including those that the user has renamed or copied.
     pub(crate) fn all(&self) -> Vec<CampaignFolder> {
         let folders = entries(&self.root, fs::FileType::is_dir).unwrap_or_default();
-        let mut nights: Vec<CampaignFolder> =
+        let mut campaigns: Vec<CampaignFolder> =
             folders.into_iter().map(|path| CampaignFolder { path }).collect();
-        nights.sort_by_cached_key(|night| Reverse(night.age()));
-        nights
+        campaigns.sort_by_cached_key(|campaign| Reverse(campaign.age()));
+        campaigns
     }
 
-    /// Those that the user has not named, newest first.
+    /// The campaign folders that still have the dated name that Breakwater gave them, newest first.
     pub(crate) fn dated(&self) -> impl Iterator<Item = CampaignFolder> + use<> {
         self.all().into_iter().filter(CampaignFolder::is_dated)
     }
 
-    pub(crate) fn night(&self, name: &str) -> CampaignFolder {
+    pub(crate) fn campaign(&self, name: &str) -> CampaignFolder {
         CampaignFolder { path: self.root.join(name) }
     }
 
-    /// Creates the folder of a night that begins now.
+    /// Creates the folder for a campaign that begins now, named after today's date.
     pub(crate) fn create(&self) -> anyhow::Result<CampaignFolder> {
         self.create_at(now())
     }
@@ -127,17 +130,19 @@ impl CampaignFolders {
         let date: jiff::civil::Date = time[..10].parse()?;
         create_folder(&self.root)?;
         // A number that `prune` has freed is not used again, or the new folder would look old.
-        let names = self.all().into_iter().filter_map(|night| DatedName::parse(night.name()));
+        let names = self.all().into_iter().filter_map(|campaign| DatedName::parse(campaign.name()));
         let last = names.filter(|name| name.date == date).map(|name| name.number).max();
         for attempt in 1..=ATTEMPTS_MAX {
             let number = last.unwrap_or(0).saturating_add(attempt);
-            let night = self.night(&DatedName { date, number }.text());
-            match fs::create_dir(&night.path) {
+            let campaign = self.campaign(&DatedName { date, number }.text());
+            match fs::create_dir(&campaign.path) {
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => continue,
-                created => created.with_context(|| format!("create {}", night.path.display()))?,
+                created => {
+                    created.with_context(|| format!("create {}", campaign.path.display()))?
+                }
             }
-            files::write_json(&night.path.join(CREATED), &Created { time })?;
-            return Ok(night);
+            files::write_json(&campaign.path.join(CREATED), &Created { time })?;
+            return Ok(campaign);
         }
         anyhow::bail!("create a folder in {}: all names for {date} are taken", self.root.display())
     }
@@ -148,7 +153,7 @@ impl CampaignFolder {
         self.path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
     }
 
-    /// Whether it has a name that Breakwater gives, unlike a copy that the user keeps.
+    /// Whether the folder has a name that Breakwater generates, unlike a copy that the user keeps.
     pub(crate) fn is_dated(&self) -> bool {
         DatedName::parse(self.name()).is_some()
     }
@@ -160,8 +165,9 @@ impl CampaignFolder {
         CreationOrder { time: recorded.or(name.map(|name| name.date.to_string())), name }
     }
 
-    /// Removes its runs, the files of any night, and those for which `is_own` holds, given their
-    /// paths below the folder. Returns whether nothing else was there, so that the folder is gone.
+    /// Deletes the campaign's runs, the [`COMMON_FILES`], and the files whose relative paths
+    /// satisfy `is_own`. Other files belong to the user and stay. Returns whether the folder is
+    /// gone.
     pub(crate) fn remove(&self, is_own: impl Fn(&Path) -> bool) -> anyhow::Result<bool> {
         remove_folder(&self.path.join(RUNS))?;
         remove_folder(&self.path.join(kept_files::POOL))?;
@@ -177,7 +183,7 @@ impl CampaignFolder {
                 }
             }
             if has_removed {
-                // It stays if the user has files in it.
+                // The folder stays if the user has files in it.
                 let _ = fs::remove_dir(folder);
             }
         }
@@ -185,7 +191,8 @@ impl CampaignFolder {
     }
 }
 
-/// Keeps other processes of Breakwater out of a folder of results, until it is dropped.
+/// A lock that keeps other Breakwater processes out of a folder of results until the lock is
+/// dropped.
 #[derive(Debug)]
 #[must_use]
 pub(crate) struct FolderLock {
@@ -193,10 +200,7 @@ pub(crate) struct FolderLock {
 }
 
 impl FolderLock {
-    /// Locks a folder that exists.
-    ///
-    /// # Errors
-    /// Fails as bad usage if another process works in it.
+    /// Locks the existing `folder`. Fails with a usage error if another process holds the lock.
     pub(crate) fn take(folder: &Path) -> Result<FolderLock, BadUsage> {
         let shown = folder.display();
         let opened =
@@ -210,7 +214,7 @@ impl FolderLock {
         }
     }
 
-    /// Creates the folder if it is missing, and locks it.
+    /// Creates `folder` if it is missing, and locks it.
     pub(crate) fn create(folder: &Path) -> anyhow::Result<FolderLock> {
         create_folder(folder)?;
         Ok(FolderLock::take(folder)?)
@@ -221,22 +225,22 @@ impl FolderLock {
 mod tests {
     use super::*;
 
-    fn names(nights: impl IntoIterator<Item = CampaignFolder>) -> Vec<String> {
-        nights.into_iter().map(|night| night.name().to_owned()).collect()
+    fn names(campaigns: impl IntoIterator<Item = CampaignFolder>) -> Vec<String> {
+        campaigns.into_iter().map(|campaign| campaign.name().to_owned()).collect()
     }
 
     #[test]
     fn nights_are_ordered_by_their_recorded_times() {
         let out = tempfile::tempdir().unwrap();
-        let nights = CampaignFolders::new(out.path(), "hunt").unwrap();
-        assert!(nights.all().is_empty());
+        let campaigns = CampaignFolders::new(out.path(), "hunt").unwrap();
+        assert!(campaigns.all().is_empty());
         for time in ["2026-11-22T20:00:00Z", "2026-11-22T02:00:00Z", "2026-11-23T02:00:00Z"] {
-            nights.create_at(time.to_owned()).unwrap();
+            campaigns.create_at(time.to_owned()).unwrap();
         }
         for other in
             ["2026-11-21", "2026-11-21.10", "2026-11-21.9", "keep", "2026-11-30-keep", "20261130"]
         {
-            fs::create_dir(nights.night(other).path).unwrap();
+            fs::create_dir(campaigns.campaign(other).path).unwrap();
         }
         let dated = [
             "2026-11-23",
@@ -246,35 +250,38 @@ mod tests {
             "2026-11-21.9",
             "2026-11-21",
         ];
-        assert_eq!(names(nights.dated()), dated);
-        assert_eq!(nights.all().len(), 9);
+        assert_eq!(names(campaigns.dated()), dated);
+        assert_eq!(campaigns.all().len(), 9);
     }
 
     #[test]
     fn a_new_folder_has_a_new_number_also_after_older_ones_were_removed() {
         let out = tempfile::tempdir().unwrap();
         fs::create_dir_all(out.path().join("hunt/2026-11-22.9")).unwrap();
-        let nights = CampaignFolders::new(out.path(), "hunt").unwrap();
-        assert_eq!(nights.create_at("2026-11-22T02".to_owned()).unwrap().name(), "2026-11-22.10");
+        let campaigns = CampaignFolders::new(out.path(), "hunt").unwrap();
+        assert_eq!(
+            campaigns.create_at("2026-11-22T02".to_owned()).unwrap().name(),
+            "2026-11-22.10"
+        );
     }
 
     #[test]
     fn the_files_of_the_user_outlast_their_night() {
         let out = tempfile::tempdir().unwrap();
-        let night = CampaignFolders::new(out.path(), "hunt").unwrap().create().unwrap();
+        let campaign = CampaignFolders::new(out.path(), "hunt").unwrap().create().unwrap();
         let remove = |files: &[&str]| {
-            for file in files.iter().map(|file| night.path.join(file)) {
+            for file in files.iter().map(|file| campaign.path.join(file)) {
                 fs::create_dir_all(file.parent().unwrap()).unwrap();
                 fs::write(file, "").unwrap();
             }
-            night.remove(|file| file == Path::new("findings/1.md")).unwrap()
+            campaign.remove(|file| file == Path::new("findings/1.md")).unwrap()
         };
         assert!(remove(&["runs/1/log", "index.html", "findings/1.md"]));
         assert!(!remove(&["runs/1/log", "findings/1.md", "findings/notes.md", "mine/index.html"]));
-        let left = super::super::file_tree::files_below(&night.path, 9).unwrap();
+        let left = super::super::file_tree::files_below(&campaign.path, 9).unwrap();
         assert_eq!(
             left,
-            ["findings/notes.md", "mine/index.html"].map(|file| night.path.join(file))
+            ["findings/notes.md", "mine/index.html"].map(|file| campaign.path.join(file))
         );
     }
 

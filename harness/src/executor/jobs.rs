@@ -1,4 +1,4 @@
-//! Makes the runs of a night: several at the same time, until all are done or the time is up.
+//! Executes the runs of a campaign, several at a time, until all are done or the time is up.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -9,7 +9,7 @@ use report::recorded_run::RecordedRun;
 
 use super::child_runs::ChildRuns;
 use super::folder::RUNS;
-use super::overruns::Overruns;
+use super::overruns::ShortRunLimit;
 use super::pool::{ChildRun, Pool, Request};
 use super::run_record::RunRecord;
 use super::running::Running;
@@ -18,49 +18,52 @@ use crate::run::detection::evidence::has_load;
 use crate::run::sealed_world::spin;
 use crate::run::{RunSpec, judging};
 
-/// Duration of a run besides its time limit: start, last operations, judging.
+/// Estimated time that a run takes beyond its time limit: for the start, the final operations and
+/// the checks.
 pub(crate) const OVERHEAD: Duration = Duration::from_secs(12);
 /// Maximum number of retries after a run that tested nothing.
 pub(crate) const RETRIES_MAX: u32 = 3;
-/// Whole duration of a short sealed run.
+/// Estimated wall-clock duration of a short simulated run (see [`Job::is_short`]).
 const SHORT_RUN: Duration = Duration::from_secs(3);
-/// Time between two looks at the runs, and at the source of further runs.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+/// How often [`execute`] checks the limits of the running jobs, and asks for further jobs.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A run to make.
+/// A run that a campaign wants to have executed, with the rules for scheduling it.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Job {
-    /// The name of its case, for people and in records.
+    /// The name of the test case, as shown to users and stored in records.
     pub(crate) name: String,
     pub(crate) spec: RunSpec,
-    /// The seed that was chosen for it. Records know a run by its name and this seed.
+    /// The seed of the run. Records identify a run by `name` and this seed.
     pub(crate) seed: u64,
-    /// The name of its folder in `runs`.
+    /// The name of the run's folder below the campaign's `runs` folder.
     pub(crate) slot: String,
     pub(crate) is_repetition: bool,
-    /// Whether it is a sealed run of a few seconds, which is stopped if it takes far longer than others.
+    /// Whether the run is a simulation of a few seconds. Such a run is stopped if it takes far
+    /// longer than the other short runs.
     pub(crate) is_short: bool,
-    /// Whether it is returned after all earlier runs, so that the number of jobs changes no result.
+    /// Whether the run is reported only after all runs that started earlier, so that results do not
+    /// depend on the number of parallel jobs.
     pub(crate) keeps_order: bool,
-    /// Whether it needs the machine for itself.
+    /// Whether no other run may execute at the same time as this run.
     pub(crate) is_alone: bool,
 }
 
-/// The limits of a night.
+/// The limits on parallelism, time and repetitions under which a campaign executes its jobs.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct JobLimits {
     /// Number of concurrent runs.
     pub(crate) jobs: usize,
     /// Time by which every run must end; a run that would end later is not started.
     pub(crate) deadline: Option<Instant>,
-    /// Time after the deadline at which runs are stopped; none to wait for their end.
+    /// How long after `deadline` the remaining runs are stopped. `None` lets them finish.
     pub(crate) grace: Option<Duration>,
     /// Number of times that an invalid run is repeated.
     pub(crate) reruns: u32,
 }
 
 impl JobLimits {
-    /// One run after the other, each to its end, and without repetitions.
+    /// Limits that execute one run after the other, with no deadline and no repetitions.
     pub(crate) const ONE_AT_A_TIME: JobLimits =
         JobLimits { jobs: 1, deadline: None, grace: None, reruns: 0 };
 }
@@ -71,13 +74,15 @@ pub(crate) struct EndedJob {
     pub(crate) run: ChildRun,
     pub(crate) record: RunRecord,
     pub(crate) evidence: Evidence,
-    /// Whether it was stopped because the budget was used up.
+    /// Whether the run was stopped because the campaign's time budget was used up.
     pub(crate) is_late: bool,
 }
 
-/// Makes all jobs in the folder of a night, and further ones from `more` while there is time. Calls
-/// `done` after each run. A run that a stop has cut short counts only if it shows a defect, so a
-/// command that continues the night makes it again.
+/// Executes `jobs` in the campaign folder `root`, and then further jobs from `more` while there is
+/// time. Calls `done` after each run.
+///
+/// A run that a stop signal cut short is discarded unless it shows a defect, so a command that
+/// resumes the campaign executes that run again.
 pub(crate) fn execute(
     runs: &ChildRuns,
     root: &Path,
@@ -90,9 +95,9 @@ pub(crate) fn execute(
     let mut pool = Pool::new(runs, limits.jobs);
     pool.grants_overtime = true;
     let stop_at = limits.deadline.zip(limits.grace).map(|(deadline, grace)| deadline + grace);
-    let mut overruns = Overruns::default();
+    let mut overruns = ShortRunLimit::default();
     loop {
-        let is_quiet = !pool.is_stopped() && pool.running().any(Running::asks_for_quiet);
+        let is_quiet = !pool.is_stopped() && pool.running().any(Running::asks_others_to_pause);
         while pool.has_free_slot() && !is_quiet {
             if waiting.is_empty() {
                 waiting = more().into();
@@ -114,7 +119,7 @@ pub(crate) fn execute(
             running.set_paused(child, is_quiet);
             running.enforce_limits(child, is_late, overruns.limit());
         }
-        pool.wait(Some(Instant::now() + LOOK_INTERVAL))?;
+        pool.wait(Some(Instant::now() + POLL_INTERVAL))?;
         while let Some((running, run)) = pool.take_ended(|running| running.job.keeps_order) {
             if !running.job.is_short {
                 overruns.add_unlimited(run.took);
@@ -126,7 +131,7 @@ pub(crate) fn execute(
                 continue;
             }
             if run.exit == Exit::Invalid && !running.job.is_repetition {
-                // At once, while the conditions on the machine are similar.
+                // Repeat at once, while the conditions on the machine are similar.
                 waiting = running.job.repetitions(limits.reruns).chain(waiting).collect();
             }
             done(finish(root, running, run))?;
@@ -134,6 +139,8 @@ pub(crate) fn execute(
     }
 }
 
+/// Builds the record of a run that has ended. If the run was cut off before its checks, checks its
+/// history here.
 fn finish(root: &Path, running: Running, mut run: ChildRun) -> EndedJob {
     let is_cut_off = run.results.is_none();
     // The tracer reports a hang itself only if a single node has spun.
@@ -167,7 +174,7 @@ fn finish(root: &Path, running: Running, mut run: ChildRun) -> EndedJob {
 }
 
 impl Job {
-    /// A first run in real time, or one that may take as long.
+    /// Creates an ordinary job: not a repetition, not short, and free to run beside other jobs.
     pub(crate) fn new(name: &str, spec: RunSpec, seed: u64, slot: String) -> Job {
         let spec = spec.seed(seed);
         Job {
@@ -182,7 +189,7 @@ impl Job {
         }
     }
 
-    /// The same run several times, each in a folder of its own.
+    /// Creates `times` jobs that repeat this job with the same seed, each in a folder of its own.
     fn repetitions(&self, times: u32) -> impl Iterator<Item = Job> {
         (1..=times).map(|number| {
             let slot = format!("{}-again-{number}", self.slot);
@@ -191,26 +198,29 @@ impl Job {
     }
 }
 
-/// The next job that would end before the deadline; without a deadline, the next job.
+/// Removes and returns the first `waiting` job that is expected to end before the deadline, if
+/// there is a deadline.
 fn next_in_time(waiting: &mut VecDeque<Job>, limits: JobLimits) -> Option<Job> {
     let Some(deadline) = limits.deadline else { return waiting.pop_front() };
     let position = waiting.iter().position(|job| ends_by(&job.spec, job.is_short, deadline))?;
     waiting.remove(position)
 }
 
-/// Whether a run that starts now is expected to end in time. See [`Job::is_short`].
+/// Whether a run with `spec` that starts now is expected to end by `deadline`. For `is_short`, see
+/// [`Job::is_short`].
 pub(crate) fn ends_by(spec: &RunSpec, is_short: bool, deadline: Instant) -> bool {
     Instant::now() + if is_short { SHORT_RUN } else { expected(spec) } <= deadline
 }
 
 impl EndedJob {
-    /// The time that it has taken from a night. A sealed run may have been paused for real runs.
+    /// The time that the run took from the campaign's budget. A simulated run counts with at most
+    /// its CPU time, because it may have been paused in favour of real runs.
     pub(crate) fn cost(&self) -> Duration {
         if self.job.spec.is_sealed() { self.run.took.min(self.run.cpu) } else { self.run.took }
     }
 }
 
-/// Expected duration of a run in real time.
+/// The expected wall-clock duration of a real run with `spec`.
 pub(crate) fn expected(spec: &RunSpec) -> Duration {
     spec.time_limit + OVERHEAD
 }

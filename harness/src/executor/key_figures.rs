@@ -1,13 +1,15 @@
-//! The few figures that stand for a run in a list of runs.
+//! The few metrics that summarise a run in a list of runs.
 
 use report::figures::{Figures, Latency, Outage, Percentile, Scope};
 use report::words;
 use serde::{Deserialize, Serialize};
 
-/// The availability, p99, longest failover and longest recovery of a run.
+/// The main metrics of a run: availability, p99 latency, longest failover and longest recovery.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct KeyFigures {
+    /// Number of operations that were scheduled.
     pub(crate) due: u64,
+    /// Number of scheduled operations that were answered successfully.
     pub(crate) served: u64,
     pub(crate) p99: Option<Latency>,
     pub(crate) failover: Option<Outage>,
@@ -15,7 +17,7 @@ pub(crate) struct KeyFigures {
 }
 
 impl KeyFigures {
-    /// The names of [`KeyFigures::texts`].
+    /// The column headings for the values of [`KeyFigures::texts`].
     pub(crate) const NAMES: [&str; 4] = ["served", "p99", "failover", "recovery"];
 
     pub(crate) fn of(figures: &Figures) -> KeyFigures {
@@ -29,7 +31,8 @@ impl KeyFigures {
         }
     }
 
-    /// The availability of both runs together, and the worse of each time.
+    /// Combines the metrics of two runs: adds the operation counts, and takes the worse of each
+    /// duration.
     pub(crate) fn join(self, other: KeyFigures) -> KeyFigures {
         let longer =
             |both: [Option<Outage>; 2]| both.into_iter().flatten().max_by_key(|it| it.time);
@@ -42,7 +45,8 @@ impl KeyFigures {
         }
     }
 
-    /// Each figure for people; none if it was not measured.
+    /// The metrics formatted for display, in the order of [`KeyFigures::NAMES`]. `None` for a
+    /// metric that was not measured.
     pub(crate) fn texts(self) -> [Option<String>; 4] {
         [
             (self.due > 0).then(|| words::share(self.served, self.due)),

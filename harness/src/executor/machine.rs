@@ -1,4 +1,5 @@
-//! Finds out which runs and faults this machine cannot make, before a system can be blamed for that.
+//! Finds out which runs and faults this machine does not support, so that the system under test is
+//! not blamed for them.
 
 use std::path::Path;
 use std::time::Duration;
@@ -18,18 +19,19 @@ use crate::executor::file_tree::{create_folder, remove_folder};
 use crate::run::RunSpec;
 use crate::run::process::command_line;
 
-/// Time limit of each attempt.
+/// Time limit for each probe: entering a container image, or starting a simulation.
 const TIMEOUT: Duration = Duration::from_secs(60);
 const PACKET_FAULTS: [FaultKind; 9] =
     [DELAY, HOLD, LOSS, DUPLICATE, REORDER, CORRUPT, BANDWIDTH, RESET, HALF_OPEN];
 
-/// A part that the machine lacks.
+/// Something that this machine lacks for a run or a fault, with advice on how to get it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct MissingCapability {
     pub(crate) reason: String,
     pub(crate) remedy: String,
 }
 
+/// What this machine supports: kernel features, simulated runs and containers.
 pub(crate) struct Machine {
     pub(crate) capabilities: Capabilities,
     pub(crate) without_sealed_world: Option<MissingCapability>,
@@ -37,8 +39,10 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    /// Tries a sealed world too, if it gets a folder for that. Must be called while the process has one
-    /// thread, and after the images of the system are loaded.
+    /// Probes this machine. Also tries a simulation if `sealed_in` gives a folder for it.
+    ///
+    /// Must be called while the process has one thread, and after the system's container images are
+    /// loaded.
     pub(crate) fn probe(sealed_in: Option<&Path>) -> anyhow::Result<Machine> {
         let capabilities = platform::probe()?;
         let namespaces =
@@ -58,8 +62,9 @@ impl Machine {
         })
     }
 
-    /// The reason why this run cannot be made at all.
-    pub(crate) fn lack_for_run(
+    /// What this machine lacks to execute a run of `system` with `spec`. `None` if the run is
+    /// possible.
+    pub(crate) fn missing_for_run(
         &self,
         spec: &RunSpec,
         system: &Adapter,
@@ -73,8 +78,9 @@ impl Machine {
         of_world.or_else(|| self.without_containers.clone())
     }
 
-    /// The reason why a kind of fault cannot act in a run that can be made.
-    pub(crate) fn lack_for_fault(
+    /// What prevents faults of `kind` from working in a run with `spec`, given that the run itself
+    /// is possible. `None` if nothing does.
+    pub(crate) fn missing_for_fault(
         &self,
         spec: &RunSpec,
         kind: &FaultKind,
@@ -124,7 +130,8 @@ impl Machine {
     }
 }
 
-/// The first missing capability explains the capabilities that follow it.
+/// The first of the `needed` capabilities that `machine` lacks. Callers list basic capabilities
+/// first, because their absence explains that of the others.
 fn first_missing(machine: &Capabilities, needed: &[Capability]) -> Option<MissingCapability> {
     needed.iter().find_map(|&capability| {
         let reason =
@@ -133,7 +140,7 @@ fn first_missing(machine: &Capabilities, needed: &[Capability]) -> Option<Missin
     })
 }
 
-/// Enters one of the loaded images, and returns the error.
+/// Tries to enter one of the loaded container images. Returns the error message if that fails.
 fn try_container() -> Option<String> {
     let image = images::loaded().pop()?;
     let launcher = images::Container::new(&image, None).ok()?.command(Vec::new());
@@ -142,7 +149,8 @@ fn try_container() -> Option<String> {
     Some(format!("no image can be entered: it {reason}"))
 }
 
-/// Runs this program with `--version` in a sealed world, and returns the error.
+/// Tries to run this program with `--version` in a simulation. Returns the simulation's error if
+/// that fails.
 fn try_sealed_world(out: &Path) -> anyhow::Result<Option<sealed::WorldError>> {
     let folder = out.join(format!(".probe-{}", crate::run::random_seed()));
     create_folder(&folder)?;

@@ -1,9 +1,10 @@
-//! Joins the maps of two shards. Pure.
+//! Merges maps, as needed to combine the results of two shards. Pure.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-/// Adds the entries of one map to another. `join` is called for a key that both have.
+/// Moves the entries of `other` into `own`. For a key that both have, `join` combines the two
+/// values.
 pub(crate) fn join_maps<K: Ord, V>(
     own: &mut BTreeMap<K, V>,
     other: BTreeMap<K, V>,

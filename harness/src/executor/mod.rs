@@ -1,13 +1,21 @@
-//! Many runs, each in a process of its own: what suites, searches, `--runs` and the explanations of
-//! a run share.
+//! Executes many runs, each in a child process, and stores what they leave behind. Suites,
+//! searches, `--runs` and the commands in `explain` decide which runs they want, and use this
+//! module to execute them. A *campaign* is one execution of `suite`, `hunt` or `crash-points`.
 //!
 //! ```text
-//! Job (a RunSpec) ── jobs: limits ── pool ── child_runs ──> ChildRun ──> Evidence
-//!                                                              └──> RunRecord ──> folder, page, summary
+//! Job (a RunSpec) ──> jobs ──> pool ──> child_runs ──> ChildRun ──> Evidence, RunRecord
 //! ```
 //!
-//! A *night* is one run of a suite, or one search. `folder` has the nights of each in a folder of
-//! results, and `shards` makes one night on several machines.
+//! | files | job |
+//! |---|---|
+//! | `child_runs`, `pool` | start child processes, a limited number at a time; forward signals |
+//! | `jobs`, `series` | execute the runs of a campaign within its budget, or those of `--runs` |
+//! | `running`, `progress`, `overruns` | pause runs, and stop those that hang or take too long |
+//! | `machine`, `controls` | test beforehand that the machine and the checks work |
+//! | `rate_probe`, `seeds` | choose the rate and the seed of a run |
+//! | `run_evidence`, `run_record`, `key_figures` | summarise a finished run |
+//! | `folder`, `file_tree`, `archive` | create, lock and prune the folders of campaigns |
+//! | `shards`, `maps` | split a campaign across machines, and merge the parts |
 
 pub(crate) mod archive;
 pub(crate) mod child_runs;

@@ -1,24 +1,27 @@
-//! Limits the real time of the sealed runs of a search. Virtual time hardly moves while a node spins,
-//! so such a run would keep its place until the search ends. Pure.
+//! Limits the wall-clock time of the short simulated runs of a search. Virtual time hardly moves
+//! while a node spins, so such a run would occupy a job slot until the search ends. Pure.
 
 use std::time::Duration;
 
-/// A run may take so many times as long as the average one, and at least [`LIMIT_MIN`].
+/// A short run may take this many times the average duration, but always at least [`LIMIT_MIN`].
 const LIMIT_FACTOR: u32 = 8;
 const LIMIT_MIN: Duration = Duration::from_secs(45);
-/// The average assumes one more run of at least this duration, so that the first runs have a limit too.
-const ASSUMED: Duration = Duration::from_secs(20);
+/// Minimum duration of one imaginary run that is included in the average, so that the first runs
+/// have a limit too.
+const ASSUMED_DURATION: Duration = Duration::from_secs(20);
 
-/// The durations of the runs that have ended by themselves.
+/// Derives a wall-clock limit for short simulated runs from the durations of those that ended by
+/// themselves.
 #[derive(Debug, Default)]
-pub(crate) struct Overruns {
+pub(crate) struct ShortRunLimit {
     runs: u32,
     total: Duration,
-    /// The latest run without a limit. A real run tells that a system or the machine is slow.
+    /// The duration of the latest run to which the limit does not apply. A slow real run shows that
+    /// the system or the machine is slow, and raises the limit.
     unlimited: Duration,
 }
 
-impl Overruns {
+impl ShortRunLimit {
     pub(crate) fn add(&mut self, took: Duration) {
         self.runs += 1;
         self.total += took;
@@ -28,9 +31,9 @@ impl Overruns {
         self.unlimited = took;
     }
 
-    /// The age at which a run is stopped.
+    /// The wall-clock duration after which a short simulated run is stopped.
     pub(crate) fn limit(&self) -> Duration {
-        let average = (self.total + self.unlimited.max(ASSUMED)) / (self.runs + 1);
+        let average = (self.total + self.unlimited.max(ASSUMED_DURATION)) / (self.runs + 1);
         (average * LIMIT_FACTOR).max(LIMIT_MIN)
     }
 }
@@ -41,7 +44,7 @@ mod tests {
 
     #[test]
     fn the_limit_follows_the_usual_run() {
-        let mut overruns = Overruns::default();
+        let mut overruns = ShortRunLimit::default();
         assert_eq!(overruns.limit().as_secs(), 160);
         (0..99).for_each(|_| overruns.add(Duration::from_secs(1)));
         assert_eq!(overruns.limit(), LIMIT_MIN);
@@ -49,7 +52,7 @@ mod tests {
 
     #[test]
     fn the_first_sealed_run_of_a_slow_system_gets_more_time() {
-        let mut overruns = Overruns::default();
+        let mut overruns = ShortRunLimit::default();
         overruns.add_unlimited(Duration::from_secs(60));
         assert_eq!(overruns.limit().as_secs(), 480);
     }

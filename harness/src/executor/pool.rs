@@ -1,7 +1,7 @@
 //! A pool of child runs: starts a limited number at a time, and returns each with its results.
 //!
-//! A stop signal is passed on to all runs, and the pool starts none afterwards. Runs that are left
-//! when the pool is dropped are killed.
+//! A stop signal is forwarded to all runs, and the pool starts no run afterwards. Runs that are
+//! left when the pool is dropped are killed.
 
 use std::collections::VecDeque;
 
@@ -24,23 +24,28 @@ use crate::run::logs::node_logs;
 use crate::run::process::command_line;
 use crate::scenario;
 
-/// For each job, the number of runs that may be started while an earlier one has not been returned.
-const AHEAD_MAX: usize = 4;
+/// Maximum number of runs per job slot that are started but not yet returned. Limits how far the
+/// pool runs ahead of a slow run whose result must come first.
+const UNRETURNED_PER_JOB_MAX: usize = 4;
 const STDERR: &str = "stderr.txt";
-/// Lines of stderr that explain a run without results.
+/// Number of lines from the end of stderr that are quoted for a run without results.
 const STDERR_LINES: usize = 12;
-/// The link to its folder that a run creates in its `--out`.
+/// The name of the symbolic link that a run creates in its `--out` folder, and that points to the
+/// run's own folder.
 pub(super) const LATEST: &str = "latest";
-/// The file there with which a run asks for a quiet machine.
+/// The file that a run creates in its `--out` folder while its cluster needs extra time, to ask
+/// that other runs pause.
 pub(super) const OVERTIME: &str = "overtime";
 
-/// A run to make.
+/// Describes a run for a [`Pool`] to start.
 #[derive(Debug)]
 pub(crate) enum Request {
-    /// A run with its results, stdout and stderr in the folder `out`, which is created.
+    /// A run with the options `spec`. Its results, stdout and stderr go into the folder `out`,
+    /// which is created.
     InFolder { spec: Box<RunSpec>, out: PathBuf },
-    /// The command line of this process with another seed. Its output is that of this process, and
-    /// `is_held` until the pool returns the run.
+    /// A run with the command line of this process, but another `seed`. The run writes to the
+    /// stdout and stderr of this process. With `is_held`, that output is buffered until the pool
+    /// returns the run.
     OwnCommand { seed: u64, is_held: bool },
 }
 
@@ -49,14 +54,15 @@ impl Request {
         Request::InFolder { spec: Box::new(spec), out: out.to_owned() }
     }
 
-    /// The same for a run whose steps have seeds; see [`through_scenario`].
+    /// Like [`Request::new`], but passes the run as a scenario file, which preserves the seeds of
+    /// its steps. See [`through_scenario`].
     pub(crate) fn with_scenario(spec: &RunSpec, about: String, out: &Path) -> io::Result<Request> {
         Ok(Request::new(through_scenario(spec, about, out)?, out))
     }
 }
 
-/// Empties the folder `out`, and writes the run there as a scenario, in which its steps keep their
-/// seeds. Returns the run of that file.
+/// Empties the folder `out`, and writes `spec` there as a scenario file, which preserves the seeds
+/// of the steps. Returns the options that run this file.
 pub(crate) fn through_scenario(spec: &RunSpec, about: String, out: &Path) -> io::Result<RunSpec> {
     empty_folder(out)?;
     let path = out.join(scenario::FILE);
@@ -67,32 +73,34 @@ pub(crate) fn through_scenario(spec: &RunSpec, about: String, out: &Path) -> io:
     Ok(from_file)
 }
 
-/// A run that has ended.
+/// A run in a child process that has exited, with its results.
 #[derive(Debug)]
 pub(crate) struct ChildRun {
     pub(crate) exit: Exit,
-    /// The folder of [`Request::InFolder`].
+    /// The `out` folder of a [`Request::InFolder`]; `None` for other requests.
     out: Option<PathBuf>,
     /// The folder that the run created in `out`.
     pub(crate) folder: Option<PathBuf>,
-    /// The results in `folder`.
+    /// The results that the run wrote into `folder`. `None` if the run ended before its checks.
     pub(crate) results: Option<Results>,
-    /// Whether this process was asked to stop meanwhile.
+    /// Whether this process received a stop signal while the run was going.
     pub(crate) interrupted: bool,
     began_at: jiff::Timestamp,
     pub(crate) took: Duration,
-    /// The CPU time of all its processes.
+    /// The CPU time of all processes of the run.
     pub(crate) cpu: Duration,
 }
 
 impl ChildRun {
-    /// The time until the nodes of a real run served and its clients were open.
+    /// How long a real run took from its launch until its nodes served and its clients were
+    /// connected.
     pub(crate) fn start_of_cluster(&self) -> Option<Duration> {
         let serving = i128::from(self.results.as_ref()?.facts.began_at?);
         Some(Duration::from_nanos((serving - self.began_at.as_nanosecond()).try_into().ok()?))
     }
 
-    /// Its share in the exit code of a command. Without results that agree, exit code 0 proves nothing.
+    /// The exit status with which the run counts for the calling command. Exit code 0 without
+    /// matching results counts as a failure of the harness.
     pub(crate) fn verdict(&self) -> Exit {
         if self.exit == Exit::Valid && !self.has_results() {
             Exit::HarnessFailure
@@ -101,25 +109,23 @@ impl ChildRun {
         }
     }
 
-    /// Whether it has results that agree with the exit code of its process.
+    /// Whether the run wrote results, and they agree with the exit code of its process.
     pub(super) fn has_results(&self) -> bool {
         self.results.as_ref().is_some_and(|results| results.exit() == self.exit)
     }
 
-    /// The folder of a run that has results.
-    ///
-    /// # Errors
-    /// Fails with the end of the run's stderr  otherwise.
-    pub(crate) fn judged_folder(&self) -> anyhow::Result<&Path> {
+    /// The folder of the run, provided that the run wrote results. Otherwise fails with
+    /// [`NoResultsError`], which quotes the end of the run's stderr.
+    pub(crate) fn folder_with_results(&self) -> anyhow::Result<&Path> {
         self.folder
             .as_deref()
             .filter(|_| self.results.is_some())
-            .ok_or_else(|| self.not_made().into())
+            .ok_or_else(|| self.no_results_error().into())
     }
 
-    /// The error of a command that cannot go on, because this run could not be made.
-    pub(crate) fn not_made(&self) -> NotMade {
-        NotMade {
+    /// The error for a command that cannot continue because this run left no results.
+    pub(crate) fn no_results_error(&self) -> NoResultsError {
+        NoResultsError {
             exit: self.exit,
             out: self.out.clone().unwrap_or_default(),
             stderr: self.stderr_tail(STDERR_LINES),
@@ -140,22 +146,23 @@ impl ChildRun {
     }
 }
 
-/// A run that a command needs has no results. If it was refused, that is bad usage of the command.
+/// The error that a run which a command depends on ended without results. If the run's options were
+/// refused, the command reports bad usage.
 #[derive(Debug, thiserror::Error)]
 #[error("the run in {} ended without results, with code {}:\n{stderr}", out.display(), exit.code())]
-pub(crate) struct NotMade {
+pub(crate) struct NoResultsError {
     pub(crate) exit: Exit,
     out: PathBuf,
-    /// The last lines that it wrote there.
+    /// The last lines of the run's stderr.
     pub(crate) stderr: String,
 }
 
-/// A run that was started and not yet returned.
-struct Started<T> {
+/// A run that a [`Pool`] has started and not yet returned to its caller.
+struct StartedRun<T> {
     tag: T,
     child: Child,
     out: Option<PathBuf>,
-    /// Its output, if that is held.
+    /// The buffers for the run's output, if the output is held back until the run is returned.
     held: Option<Streams>,
     began: Instant,
     interrupted: bool,
@@ -169,29 +176,31 @@ struct ChildEnd {
     cpu: Duration,
 }
 
-/// The files that get the output of a run.
+/// The in-memory files that buffer the stdout and stderr of a run.
 struct Streams {
     stdout: File,
     stderr: File,
 }
 
-/// Child runs, each with a tag of the caller.
+/// Executes a limited number of child runs at a time. Each run carries a tag of type `T`, by which
+/// the caller recognises it.
 pub(crate) struct Pool<'a, T> {
     runs: &'a ChildRuns,
     jobs: usize,
-    /// Whether real runs get more time on a busy machine.
+    /// Whether a real run whose cluster misses a time limit gets extra time, since a busy machine
+    /// may be the cause.
     pub(super) grants_overtime: bool,
-    /// In the order of their starts.
-    started: VecDeque<Started<T>>,
+    /// The runs that have not been returned yet, in the order in which they were started.
+    started: VecDeque<StartedRun<T>>,
 }
 
 impl<'a, T> Pool<'a, T> {
-    /// A pool for this number of concurrent runs.
+    /// Creates a pool that executes up to `jobs` runs at a time.
     pub(crate) fn new(runs: &'a ChildRuns, jobs: usize) -> Pool<'a, T> {
         Pool { runs, jobs, grants_overtime: false, started: VecDeque::new() }
     }
 
-    /// Whether this process was asked to stop.
+    /// Whether this process has received a stop signal, such as Ctrl-C.
     pub(crate) fn is_stopped(&self) -> bool {
         self.runs.is_stopped()
     }
@@ -201,11 +210,11 @@ impl<'a, T> Pool<'a, T> {
         self.started.is_empty()
     }
 
-    /// Whether another run should be started.
+    /// Whether the pool has room for another run, and has not been asked to stop.
     pub(crate) fn has_free_slot(&self) -> bool {
         !self.is_stopped()
             && self.running().count() < self.jobs
-            && self.started.len() < self.jobs * AHEAD_MAX
+            && self.started.len() < self.jobs * UNRETURNED_PER_JOB_MAX
     }
 
     /// The tags of the runs that have not ended.
@@ -221,7 +230,7 @@ impl<'a, T> Pool<'a, T> {
                 let mut arguments = spec.child_arguments().map_err(io::Error::other)?;
                 arguments.extend(["--out".into(), out.clone().into()]);
                 std::fs::create_dir_all(&out)?;
-                // A run that was killed may have left them.
+                // A run that was killed may have left these files.
                 for name in [LATEST, OVERTIME] {
                     remove_file(&out.join(name)).map_err(io::Error::other)?;
                 }
@@ -251,20 +260,23 @@ impl<'a, T> Pool<'a, T> {
             }
         };
         let began = Instant::now();
-        let run = Started { tag, child, out: folder, held, began, interrupted: false, end: None };
+        let run =
+            StartedRun { tag, child, out: folder, held, began, interrupted: false, end: None };
         self.started.push_back(run);
         Ok(())
     }
 
-    /// Makes one run in an empty pool, and waits for its end. None if this process was asked to stop.
+    /// Executes one run and waits for its end. The pool must be empty. Returns `None` if this
+    /// process was asked to stop.
     pub(crate) fn one(&mut self, tag: T, request: Request) -> io::Result<Option<ChildRun>> {
         let mut waiting = Some((tag, request));
         let ended = self.next_in_order(|| Ok(waiting.take()))?;
         Ok(ended.map(|(_, run)| run).filter(|run| !run.interrupted))
     }
 
-    /// Waits for the run that was started first, and fills the pool from `requests` meanwhile. So the
-    /// caller sees the same runs in the same order with any number of jobs. None if no run is left.
+    /// Waits for the oldest run in the pool, and meanwhile fills free slots from `requests`. So the
+    /// caller sees the same runs in the same order with any number of jobs. Returns `None` if no
+    /// run is left.
     pub(crate) fn next_in_order(
         &mut self,
         mut requests: impl FnMut() -> io::Result<Option<(T, Request)>>,
@@ -285,7 +297,8 @@ impl<'a, T> Pool<'a, T> {
         }
     }
 
-    /// Returns a run that has ended, without waiting. A run that `keeps_order` overtakes no other run.
+    /// Returns a run that has ended, without waiting. A run whose tag satisfies `keeps_order` is
+    /// returned only after all runs that started before it.
     pub(crate) fn take_ended(&mut self, keeps_order: fn(&T) -> bool) -> Option<(T, ChildRun)> {
         let position = self.started.iter().position(|run| run.end.is_some())?;
         self.take(if keeps_order(&self.started[position].tag) { 0 } else { position })
@@ -332,7 +345,8 @@ impl<'a, T> Pool<'a, T> {
             .map(|run| (&mut run.tag, &run.child))
     }
 
-    /// Ends the runs that were not returned with this signal, and deletes their files.
+    /// Sends `signal` to all runs that have not been returned, waits for them, and deletes their
+    /// files.
     pub(crate) fn cancel(&mut self, signal: Signal) -> io::Result<()> {
         // Stopped runs are healing their faults, which a second signal would cut short.
         if !self.is_stopped() {
@@ -344,10 +358,12 @@ impl<'a, T> Pool<'a, T> {
         Ok(())
     }
 
-    /// Removes the run at this position, if it has ended.
+    /// Removes and returns the run at `position` in `started`, if that run has ended. Prints its
+    /// buffered output.
     fn take(&mut self, position: usize) -> Option<(T, ChildRun)> {
         let ChildEnd { status, took, cpu } = self.started.get(position)?.end?;
-        let Started { tag, out, held, interrupted, began, .. } = self.started.remove(position)?;
+        let StartedRun { tag, out, held, interrupted, began, .. } =
+            self.started.remove(position)?;
         let began_at = jiff::Timestamp::now() - began.elapsed();
         if let Some(Streams { mut stdout, mut stderr }) = held {
             // A reader that has gone does not change the verdict.
@@ -374,7 +390,8 @@ pub(crate) fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// The signal for a run that is no longer needed. A real run must heal its faults first.
+/// The signal that cancels a run with `spec`. A real run gets SIGTERM, because it must heal its
+/// faults; a simulated run can be killed.
 pub(crate) fn cancel_signal(spec: &RunSpec) -> Signal {
     if spec.is_sealed() { Signal::SIGKILL } else { Signal::SIGTERM }
 }

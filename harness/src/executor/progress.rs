@@ -1,40 +1,49 @@
-//! Notices a simulated run that burns CPU time without progress, as when nodes spin or flood each other
-//! with messages. Virtual time hardly moves then, so no timeout inside the run would end it.
+//! Notices a simulated run that burns CPU time without progress, as when nodes spin or flood each
+//! other with messages. Virtual time hardly moves then, so no timeout inside the run would end it.
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
 use std::time::Duration;
 
-/// The CPU time that the nodes and the tracer may use after the last successful operation. A system
-/// with a costly start gets `STARTS` times the CPU time of that start, because faults restart its nodes.
-const CPU_MIN: Duration = Duration::from_secs(10);
-const STARTS: u32 = 5;
-/// A run that simulates at least one second in so many CPU seconds is only in a long outage.
+/// Minimum CPU time that a simulated run must use after its last successful operation to count as
+/// hung.
+const HANG_CPU_MIN: Duration = Duration::from_secs(10);
+/// A run counts as hung only after this many times the CPU time of its cluster's start. Faults
+/// restart nodes, which is costly for some systems.
+const START_COST_FACTOR: u32 = 5;
+/// Minimum CPU seconds per simulated second of a hung run. A run that advances faster is merely in
+/// a long outage.
 const SLOWDOWN_MIN: u32 = 2;
 /// Number of bytes at the end of a file that are searched for its latest records.
 const TAIL_BYTES: u64 = 256 << 10;
 
-/// The state of a run at one look.
+/// A snapshot of how far a simulated run has got, and how much CPU time it has used.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Sample {
+pub(super) struct ProgressSnapshot {
     pub(super) cpu: Duration,
-    /// The virtual times of its latest record, and of its latest successful operation.
+    /// The virtual time of the run's latest record.
     pub(super) time: Duration,
+    /// The virtual time of the run's latest successful operation.
     last_success: Duration,
 }
 
-impl Sample {
-    /// Reads the files in the folder of a run. None before its load has begun and after the load
-    /// has ended, because a start and the checkers may take long without any operation.
-    pub(super) fn read(run: &Path, cpu: impl FnOnce() -> Duration) -> Option<Sample> {
+impl ProgressSnapshot {
+    /// Takes a snapshot from the files in the folder `run`. Returns `None` before the load has
+    /// begun and after it has ended, because the start and the checkers may take long without any
+    /// operation.
+    pub(super) fn read(run: &Path, cpu: impl FnOnce() -> Duration) -> Option<ProgressSnapshot> {
         let history = tail(&run.join("history.jsonl"));
         if history.is_empty() || run.join("load.json").exists() {
             return None;
         }
         let roles = tail(&run.join("roles.jsonl"));
         let time = [&history, &roles].map(|text| latest_time(text, "")).into_iter().max()?;
-        Some(Sample { cpu: cpu(), time, last_success: latest_time(&history, r#""type":"ok""#) })
+        Some(ProgressSnapshot {
+            cpu: cpu(),
+            time,
+            last_success: latest_time(&history, r#""type":"ok""#),
+        })
     }
 }
 
@@ -55,23 +64,24 @@ fn latest_time(lines: &str, part: &str) -> Duration {
     Duration::from_nanos(latest.unwrap_or_default())
 }
 
-/// The samples of one run that matter for its progress.
+/// Decides from successive snapshots whether a simulated run hangs.
 #[derive(Debug, Default)]
-pub(super) struct Progress {
-    /// The first sample, and the first that showed the latest successful operation.
-    first_and_last_success: Option<(Sample, Sample)>,
+pub(super) struct HangDetector {
+    /// The first snapshot of the run, and the first snapshot that showed its latest successful
+    /// operation.
+    first_and_last_success: Option<(ProgressSnapshot, ProgressSnapshot)>,
 }
 
-impl Progress {
-    /// Takes the next sample. Returns a sentence if the run is stuck.
-    pub(super) fn stuck(&mut self, now: Sample) -> Option<String> {
+impl HangDetector {
+    /// Records the snapshot `now`. Returns a description of the hang if the run is stuck.
+    pub(super) fn stuck(&mut self, now: ProgressSnapshot) -> Option<String> {
         let (first, success) = self.first_and_last_success.get_or_insert((now, now));
         if now.last_success > success.last_success {
             *success = now;
         }
         let burned = now.cpu.saturating_sub(success.cpu);
         let simulated = now.time.saturating_sub(success.time);
-        (burned >= CPU_MIN.max(first.cpu * STARTS) && burned >= simulated * SLOWDOWN_MIN).then(|| {
+        (burned >= HANG_CPU_MIN.max(first.cpu * START_COST_FACTOR) && burned >= simulated * SLOWDOWN_MIN).then(|| {
             format!(
                 "the cluster hangs: its nodes used {} s of CPU time in {:.1} s of simulated time, and no \
                  operation succeeded",
@@ -88,10 +98,10 @@ mod tests {
 
     /// Each sample has the seconds of CPU time, of virtual time, and of the last success.
     fn is_stuck(samples: &[[u64; 3]]) -> bool {
-        let mut progress = Progress::default();
+        let mut progress = HangDetector::default();
         let mut results = samples.iter().map(|seconds| {
             let [cpu, time, last_success] = seconds.map(Duration::from_secs);
-            progress.stuck(Sample { cpu, time, last_success })
+            progress.stuck(ProgressSnapshot { cpu, time, last_success })
         });
         results.any(|result| result.is_some())
     }

@@ -1,5 +1,6 @@
-//! Chooses the rate of a run on a user's system: a short run without faults offers more operations
-//! than the default rate, and shows how many the system and its clients serve on this machine.
+//! Chooses the rate of operations for a run on a user's system. A short fault-free run, the probe,
+//! offers more operations than the default rate, and shows how many the system and its clients can
+//! serve on this machine.
 
 use std::time::Duration;
 
@@ -16,20 +17,26 @@ use crate::run::RunSpec;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::spec::SpareClients;
 
-/// The length of the probe, and the time at its start in which clients are still connecting.
+/// The duration of the load in the probe run.
 const LENGTH: Duration = Duration::from_secs(2);
+/// The time at the start of the probe that is not measured, because clients are still connecting.
 const WARM_UP: Duration = Duration::from_millis(500);
-/// The rates that can be chosen. The steps are coarse, so that most runs on one machine get the same rate.
+/// The rates that can be chosen, in operations per second. The steps are coarse, so that most runs
+/// on one machine get the same rate.
 const RATES: [f64; 10] = [1.0, 2.0, 5.0, 10.0, 15.0, 25.0, 50.0, 100.0, 150.0, 250.0];
-/// A real run uses a quarter of the capacity, because faults add work: nodes catch up, and client
-/// programs restart. A simulation does not share a processor with anything, so half is enough.
+/// The factor by which the rate of a real run stays below the measured capacity. Faults add work:
+/// nodes catch up, and client programs restart.
 const HEADROOM_REAL: f64 = 4.0;
+/// The factor by which the rate of a simulated run stays below the measured capacity. Smaller than
+/// [`HEADROOM_REAL`], because a simulation does not compete for processors.
 const HEADROOM_SIMULATED: f64 = 2.0;
-/// Up to this rate a run uses half of the capacity, because faults need operations to meet.
+/// Up to this rate, a run uses half of the measured capacity whatever the headroom, because faults
+/// must overlap with enough operations.
 const LOW_RATE: f64 = 25.0;
-/// The rate if the probe has measured nothing. The run itself then reports what is wrong.
+/// The rate to use if the probe served no operation. The main run then reports what is wrong.
 const FALLBACK_RATE: f64 = 10.0;
-/// The options that the probe takes from the run: the system, its clients, and its guarantees.
+/// The options that the probe copies from the main run: those that describe the system, its clients
+/// and its guarantees.
 const SHARED_OPTIONS: [&str; 23] = [
     "system",
     "adapter",
@@ -56,12 +63,13 @@ const SHARED_OPTIONS: [&str; 23] = [
     "settle",
 ];
 
-/// Makes the probe, prints the chosen rate and returns it. None if the user stopped the probe. Must be
-/// called while the process has one thread.
+/// Executes the probe for `run`, and prints and returns the chosen rate. Returns `None` if the user
+/// stopped the probe. Must be called while the process has one thread.
 pub(crate) fn choose_rate(run: &ResolvedRun) -> anyhow::Result<Option<f64>> {
     let headroom = if run.spec.is_sealed() { HEADROOM_SIMULATED } else { HEADROOM_REAL };
     let offered = RunSpec::default().rate * headroom;
-    // Without spare clients, an overloaded system has no more open operations than there are clients.
+    // Without spare clients, an overloaded system has no more open operations than there are
+    // clients.
     let mut spec = RunSpec::default().faults("none").spares(SpareClients::None).rate_probe(true);
     spec = spec.rate(offered).duration(LENGTH).seed(run.seed).recovery_limit(LENGTH);
     for (name, value) in SHARED_OPTIONS.iter().filter_map(|it| Some((it, run.spec.text(it)?))) {
@@ -109,12 +117,14 @@ fn served_per_second(events: &[Event]) -> f64 {
     served as f64 / (LENGTH - WARM_UP).as_secs_f64()
 }
 
-/// The rate for a system that has `served` so many of the `offered` operations per second.
+/// Chooses the rate for a system that `served` this many of the `offered` operations per second,
+/// staying below its capacity by the factor `headroom`.
 fn rate_for(served: f64, offered: f64, headroom: f64) -> f64 {
     if served == 0.0 {
         return FALLBACK_RATE;
     }
-    // The schedule is random, so even a system that keeps up may serve a little less than was offered.
+    // The schedule is random, so even a system that keeps up may serve a little less than was
+    // offered.
     let capacity = if served >= 0.9 * offered { offered } else { served };
     let wanted = (capacity / headroom).max(LOW_RATE.min(capacity / 2.0));
     RATES.into_iter().rfind(|rate| *rate <= wanted).unwrap_or(RATES[0])

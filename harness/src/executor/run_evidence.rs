@@ -42,7 +42,9 @@ impl ChildRun {
         evidence
     }
 
-    /// The evidence for a command that asks about a history. A run without results has only gaps.
+    /// The [`Evidence`] for a command that needs a checked history. A run without results gives no
+    /// failures, only inconclusive checks. `faults` decides whether faults without an effect make
+    /// the run inconclusive.
     pub(crate) fn evidence_of_history(&self, faults: FaultEffects) -> Evidence {
         let mut evidence = self.evidence();
         evidence.failures.retain(|_| self.has_results());

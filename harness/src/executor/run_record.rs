@@ -1,4 +1,5 @@
-//! The facts about a run that a night keeps, also after the run's own files are gone.
+//! [`RunRecord`]: what a campaign stores about each run, and keeps after the run's own files are
+//! deleted.
 
 use std::path::Path;
 
@@ -16,37 +17,39 @@ use super::key_figures::KeyFigures;
 use super::pool::ChildRun;
 use crate::failure::{Evidence, Signature};
 
-/// Most lines and bytes of the end of stderr that are kept for a run without results.
+/// Maximum number of lines from the end of stderr that are stored for a run without results.
 const STDERR_LINES: usize = 3;
 const STDERR_BYTES: usize = 2_000;
 
-/// A run, or its repetition with the same inputs.
+/// The stored summary of one run of a campaign.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct RunRecord {
-    /// The name of its job.
+    /// The name of the run's test case ([`Job::name`]).
     pub(crate) case: String,
     pub(crate) seed: u64,
-    /// Whether it repeats an invalid run.
+    /// Whether the run repeats an invalid run with the same inputs.
     pub(crate) repetition: bool,
-    /// Start time, UTC, RFC 3339.
+    /// When the run started, in UTC and RFC 3339.
     pub(crate) started: String,
-    /// Duration in seconds.
+    /// The wall-clock duration of the run, in seconds.
     pub(crate) seconds: f64,
     pub(crate) exit_code: i32,
-    /// The folder of the run, relative to that of the suite. None without one.
+    /// The folder of the run, relative to the campaign's folder. `None` if the run has no folder.
     pub(crate) folder: Option<String>,
     /// The command that repeats the run.
     pub(crate) command: String,
-    /// The same with paths from the checkout, if that differs. Only suites keep it.
+    /// `command` with paths relative to the user's checkout, if that makes a difference. Only
+    /// suites store this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) portable_command: Option<String>,
-    /// Summary of its report, or the reason why there is none.
+    /// The summary from the run's results, or the reason why the run has no results.
     pub(crate) summary: String,
-    /// None without results, and in the records of earlier releases.
+    /// The main metrics of the run. `None` if the run has no results, and in the records of earlier
+    /// releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) figures: Option<KeyFigures>,
-    /// Share of the time with any success. This field and the next two keep the definitions of
-    /// earlier releases, for programs that read them.
+    /// The fraction of time windows in which any operation succeeded. This field, `p99` and
+    /// `recovery` keep the definitions of earlier releases, for programs that read them.
     pub(crate) availability: Option<f64>,
     /// 99th percentile of the latency of successful operations, in nanoseconds.
     pub(crate) p99: Option<u64>,
@@ -56,28 +59,29 @@ pub(crate) struct RunRecord {
     pub(crate) operations: u64,
     /// Number of faults whose effect was confirmed.
     pub(crate) faults_installed: u64,
-    /// Combinations of fault, operation and node.
+    /// The combinations of fault, operation and node that the run exercised.
     #[serde(default)]
     pub(crate) coverage: Vec<CoverageCell>,
-    /// The first of `remaining`, in words.
+    /// A description of the first failure in `remaining`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) violation: Option<String>,
-    /// The first of `struck_by`, if no failure remains.
+    /// The first entry of `struck_by`, if all failures of the run are accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) accepted: Option<String>,
-    /// None for a valid run, and in the records of earlier releases.
+    /// The failures and inconclusive checks of the run. `None` for a valid run, and in the records
+    /// of earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) evidence: Option<Evidence>,
-    /// Its failures that are not accepted.
+    /// The failures of the run that no accepted entry suppresses.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) remaining: Vec<Signature>,
-    /// The entries that have struck its other failures, with their links.
+    /// The title and link of each accepted entry that suppressed a failure of the run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) struck_by: Vec<String>,
 }
 
 impl RunRecord {
-    /// The record of a run below `root`, which began at `started`.
+    /// Creates the record of `run`, which began at `started` in the campaign folder `root`.
     pub(super) fn new(
         root: &Path,
         job: &Job,
@@ -88,8 +92,8 @@ impl RunRecord {
         let stderr = run.stderr_tail(STDERR_LINES).replace('\n', " ");
         let kept_from = stderr.ceil_char_boundary(stderr.len().saturating_sub(STDERR_BYTES));
         let figures = run.folder.as_ref().and_then(|folder| recorded_run::figures(folder).ok()?);
-        // The process of a run exits with 255 if its cluster does not start, but that is a failure of
-        // the system under test and not of the harness.
+        // The process of a run exits with 255 if its cluster does not start, but that is a failure
+        // of the system under test and not of the harness.
         let exit = if evidence.exit() == Exit::Invalid { Exit::Invalid } else { run.verdict() };
         let mut record = RunRecord {
             case: job.name.clone(),
@@ -144,12 +148,13 @@ impl RunRecord {
         Exit::from_code(self.exit_code)
     }
 
-    /// Such as `invalid: register kill, seed 5`.
+    /// A title for the run, such as `invalid: register kill, seed 5`.
     pub(crate) fn title(&self) -> String {
         format!("{}: {}, seed {}", self.exit().word(), self.case, self.seed)
     }
 
-    /// Prints a line about the run, and its summary or accepted finding if it is not valid.
+    /// Prints a progress line about the run. Unless the run is valid, adds its summary or the
+    /// accepted finding that it hit.
     pub(crate) fn announce(&self) {
         let word = self.exit().word();
         let again = if self.repetition { " (again)" } else { "" };
@@ -164,7 +169,8 @@ impl RunRecord {
     }
 }
 
-/// The path of a run's folder below that of its night.
+/// The path of a run's `folder` relative to the campaign folder `root`. `None` if `folder` lies
+/// elsewhere.
 pub(crate) fn relative(root: &Path, folder: &Path) -> Option<String> {
     let root = std::fs::canonicalize(root).ok()?;
     Some(folder.strip_prefix(root).ok()?.to_string_lossy().into_owned())

@@ -1,7 +1,8 @@
-//! Pauses and stops a run of a night.
+//! Supervises a running job of a campaign: pauses, stops, aborts or kills its process.
 //!
-//! A stopped run heals its faults, waits for the recovery and judges its history. It gets the time for
-//! that as long as it records anything.
+//! A run that is stopped (first SIGTERM) heals its faults, waits for the recovery and checks its
+//! history. The run gets time for that as long as it records anything. Otherwise it is aborted
+//! (second SIGTERM), and finally killed.
 
 use std::path::PathBuf;
 use std::process::Child;
@@ -14,40 +15,50 @@ use super::child_runs::{pass_on, signal_tracer};
 use super::folder::now;
 use super::jobs::Job;
 use super::pool::{LATEST, OVERTIME};
-use super::progress::{Progress, Sample};
+use super::progress::{HangDetector, ProgressSnapshot};
 use crate::run::detection::evidence::has_ended;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::process::overtime::EXTRA_LIMITS;
 use crate::run::sealed_world;
 
-/// A stopped run is aborted if it records nothing for this long. A sealed world then tells whether a
-/// node spins.
+/// A stopped run is aborted if it records nothing for this long. An aborted simulation then reports
+/// whether a node was spinning.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// Most time for a stopped run, besides its own limits.
-const FINISHING: Duration = Duration::from_secs(150);
-/// Time from the abort to SIGKILL, unless the run is judging its history.
-const ABORTING: Duration = Duration::from_secs(10);
-/// Time between the two signals that stop and abort a run. A quicker second signal would be ignored.
+/// Maximum time that a stopped run gets to finish, on top of its own limits for recovery and
+/// checking.
+const FINISH_TIME_MAX: Duration = Duration::from_secs(150);
+/// Time between aborting a run and killing it. A run that is checking its history also gets its
+/// time budget for checks.
+const KILL_DELAY: Duration = Duration::from_secs(10);
+/// Time between the two signals that stop and abort a run. A quicker second signal would be
+/// ignored.
 const SIGNAL_GAP: Duration = Duration::from_secs(1);
-/// A tracer takes a pause of two minutes for a thread that never stops, so it gets a turn before that.
+/// Maximum time for which a simulated run is paused without a break. After two minutes, its tracer
+/// would mistake the pause for a thread that spins.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 
+/// A job whose process is running, with the state needed to enforce its limits. The *age* of a run
+/// is its wall-clock time without pauses.
 pub(super) struct Running {
     pub(super) job: Job,
     pub(super) out: PathBuf,
     pub(super) started: String,
-    /// Its start, moved by the length of its pauses.
+    /// When the run started, moved forward by the length of its pauses, so that they do not count
+    /// towards its age.
     began: Instant,
     paused_at: Option<Instant>,
-    /// Its age when it was stopped, and when it was aborted.
+    /// The age of the run when it was asked to stop (first SIGTERM).
     pub(super) stopped: Option<Duration>,
+    /// The age of the run when it was aborted (second SIGTERM).
     aborted: Option<Duration>,
-    /// The size of its records, and its age when they last grew.
+    /// The total size of the run's history and role files, and the age of the run when they last
+    /// grew.
     recorded: (u64, Duration),
-    /// Whether it was stopped because the budget was used up.
+    /// Whether the run was stopped because the campaign's time budget was used up.
     pub(super) is_late: bool,
-    progress: Progress,
-    /// If it burns CPU time without progress: a sentence about that, and the virtual time.
+    progress: HangDetector,
+    /// Set if the run burns CPU time without progress: a description of the hang, and its virtual
+    /// time.
     pub(super) hang: Option<(String, Duration)>,
 }
 
@@ -63,17 +74,18 @@ impl Running {
             aborted: None,
             recorded: (u64::MAX, Duration::ZERO),
             is_late: false,
-            progress: Progress::default(),
+            progress: HangDetector::default(),
             hang: None,
         }
     }
 
-    /// Updates [`Running::hang`] of a simulated run. A real run needs no such rule, because its
-    /// limits count real time.
+    /// Updates [`Running::hang`] of a simulated run. A real run needs no hang detection, because
+    /// its limits count real time.
     fn look_for_hang(&mut self, child: &Child) {
-        // Clients that restart during an outage burn CPU time too, which says nothing about the system.
+        // Clients that restart during an outage burn CPU time too, which says nothing about the
+        // system.
         let cpu = || crate::host::cpu_time_of_tree(child.id(), sealed_world::is_harness_inside);
-        let sample = Sample::read(&self.out.join(LATEST), cpu);
+        let sample = ProgressSnapshot::read(&self.out.join(LATEST), cpu);
         // One test command may compute for minutes before it succeeds.
         let has_operations = || {
             ResolvedRun::resolve(self.job.spec.clone())
@@ -83,12 +95,14 @@ impl Running {
         self.hang = hang.filter(|_| has_operations());
     }
 
-    /// Whether its cluster has missed a limit, and is getting more time.
-    pub(super) fn asks_for_quiet(&self) -> bool {
+    /// Whether the run asks other runs to pause, because its cluster has missed a time limit and is
+    /// getting extra time.
+    pub(super) fn asks_others_to_pause(&self) -> bool {
         self.out.join(OVERTIME).exists()
     }
 
-    /// A real run is never paused: its clocks would go on, and a correct system could miss a limit.
+    /// Pauses or resumes a simulated run. A real run is never paused: its clocks would go on, and a
+    /// correct system could miss a time limit.
     pub(super) fn set_paused(&mut self, child: &Child, is_paused: bool) {
         if let Some(since) =
             self.paused_at.take_if(|since| !is_paused || since.elapsed() > PAUSE_MAX)
@@ -101,7 +115,8 @@ impl Running {
         }
     }
 
-    /// Sends the signal that is due. A short run is stopped at the age `overrun`.
+    /// Stops, aborts or kills the run if a limit requires that. `is_late` means that the campaign's
+    /// budget is used up. A short run is stopped once it has run for `overrun`.
     pub(super) fn enforce_limits(&mut self, child: &Child, is_late: bool, overrun: Duration) {
         if self.paused_at.is_some() {
             return;
@@ -132,12 +147,14 @@ impl Running {
             self.recorded = (size, age);
         }
         let recovery = spec.recovery_limit * (1 + EXTRA_LIMITS);
-        let end = stopped + FINISHING + recovery + spec.check_time_budget;
+        let end = stopped + FINISH_TIME_MAX + recovery + spec.check_time_budget;
         let judging = if has_ended(&run) { spec.check_time_budget } else { Duration::ZERO };
         // A real cluster may take long to stop, and records nothing meanwhile.
         let is_stuck = age >= self.recorded.1 + SILENCE_MAX && (spec.is_sealed() || size == 0);
         match self.aborted {
-            Some(aborted) if age >= aborted + ABORTING + judging => pass_on(child, Signal::SIGKILL),
+            Some(aborted) if age >= aborted + KILL_DELAY + judging => {
+                pass_on(child, Signal::SIGKILL)
+            }
             None if age >= end
                 || is_stuck
                 || self.hang.is_some() && age >= stopped + SIGNAL_GAP =>

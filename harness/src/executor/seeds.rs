@@ -1,4 +1,4 @@
-//! Chooses seeds with which the faults of a run get a chance to act. Pure.
+//! Chooses seeds with which every requested kind of fault gets a chance to have an effect. Pure.
 
 use nemesis::fault::{ClusterShape, is_all, parse_faults};
 use nemesis::plan::PlannedFault;
@@ -10,12 +10,13 @@ use crate::run::prepare::plans::drawn_plan;
 use crate::run::prepare::subject::Subject;
 
 /// Upper limit for the seeds of runs, so that they are short enough to type.
-pub(crate) const SEEDS: u64 = 1_000_000_000;
-/// Most seeds that are tried for one run.
-const CANDIDATES: usize = 50;
+pub(crate) const SEED_LIMIT: u64 = 1_000_000_000;
+/// Maximum number of seeds to try for one run.
+const SEEDS_TRIED_MAX: usize = 50;
 
-/// The first seed from this one on with which every kind of fault acts alone once; this one if
-/// there is none. A fault can prevent another one, or its probe, and the run would end `unknown`.
+/// The first seed from `seed` on whose fault plan injects every requested kind of fault at least
+/// once without overlap, or `seed` itself if none is found. Overlapping faults can prevent each
+/// other's effect or its confirmation, and the run would be inconclusive.
 pub(crate) fn conclusive_seed(spec: &RunSpec, seed: u64) -> u64 {
     first_seed(spec, seed).unwrap_or(seed)
 }
@@ -27,8 +28,8 @@ fn faults_of_kind<'a>(
     plan.iter().filter(move |fault| fault.kind.name == kind)
 }
 
-/// The first seed from this one on whose plan is good for every kind of fault. Any seed will do for
-/// a run that draws no plan, or requests no single kind.
+/// The search behind [`conclusive_seed`]; `None` if no tried seed is suitable. Any seed suits a run
+/// that has a scenario, or that requests all faults.
 fn first_seed(spec: &RunSpec, seed: u64) -> Option<u64> {
     // The run itself reports wrong options.
     let Ok(kinds) = parse_faults(&spec.faults) else { return Some(seed) };
@@ -37,7 +38,7 @@ fn first_seed(spec: &RunSpec, seed: u64) -> Option<u64> {
     if is_all(&kinds) || spec.scenario.is_some() || !is_possible {
         return Some(seed);
     }
-    (seed..).take(CANDIDATES).find(|&candidate| match drawn_plan(&kinds, spec, candidate) {
+    (seed..).take(SEEDS_TRIED_MAX).find(|&candidate| match drawn_plan(&kinds, spec, candidate) {
         Ok(plan) => {
             kinds.iter().all(|kind| acts_alone(kind.name, &plan))
                 && !is_prevented_by_setup(&plan, spec, candidate)
@@ -46,7 +47,8 @@ fn first_seed(spec: &RunSpec, seed: u64) -> Option<u64> {
     })
 }
 
-/// Whether the setup that this seed draws keeps a planned fault from reaching the store.
+/// Whether the configuration that `seed` draws for the built-in store locks out the admin requests
+/// with which a fault in `plan` finds the leader.
 fn is_prevented_by_setup(plan: &[PlannedFault], spec: &RunSpec, seed: u64) -> bool {
     plan.iter().any(|planned| planned.fault.footprint(spec.nodes.into()).needs_leader())
         && crate::run::combined::parts(&spec.workload).filter_map(workload).any(|workload| {
@@ -55,7 +57,8 @@ fn is_prevented_by_setup(plan: &[PlannedFault], spec: &RunSpec, seed: u64) -> bo
         && has_process_setup(spec)
 }
 
-/// Whether the run draws its setup from the parameters of `processes`.
+/// Whether a run with `spec` draws a random configuration from the parameters of the built-in store
+/// (`processes`).
 fn has_process_setup(spec: &RunSpec) -> bool {
     let subject = || Subject::resolve(&spec.system, spec.adapter.as_deref(), &spec.out);
     spec.setup != SetupSpec::plain()
@@ -65,6 +68,7 @@ fn has_process_setup(spec: &RunSpec) -> bool {
         })
 }
 
+/// Whether `plan` has a fault of `kind` that overlaps with no other fault.
 pub(crate) fn acts_alone(kind: &str, plan: &[PlannedFault]) -> bool {
     faults_of_kind(kind, plan).any(|fault| {
         plan.iter().filter(|other| other.start < fault.stop && fault.start < other.stop).count()

@@ -1,5 +1,5 @@
-//! `--runs N`: several runs, in sequence or, in sealed worlds, one on each core. Ctrl-C ends the current
-//! runs in an orderly way, and no other is started.
+//! Implements `--runs N`: real runs execute one after the other, and simulated runs one per core.
+//! Ctrl-C ends the current runs in an orderly way, and no further run is started.
 
 use platform::output;
 use report::exit_code::{Exit, Tally};
@@ -14,12 +14,13 @@ pub enum RunSeriesError {
     /// Starting the process failed.
     #[error("start a run")]
     Start(#[source] std::io::Error),
-    /// Waiting for its end failed.
+    /// Waiting for the end of the process failed.
     #[error("wait for a run")]
     Wait(#[source] std::io::Error),
 }
 
-/// Makes all runs, with consecutive seeds, and prints them in that order.
+/// Executes the number of runs that `--runs` asks for, with consecutive seeds from that of `first`,
+/// and prints their output in that order.
 pub(crate) fn run(first: &ResolvedRun) -> Result<Tally, RunSeriesError> {
     let runs = ChildRuns::prepare().map_err(RunSeriesError::Start)?;
     let jobs = if first.spec.is_sealed() { cores() } else { 1 };
@@ -45,7 +46,8 @@ pub(crate) fn run(first: &ResolvedRun) -> Result<Tally, RunSeriesError> {
     Ok(tally)
 }
 
-/// Counts the outcomes: `3 runs: 2 valid, 1 invalid, ...` A line before it counts the missing runs.
+/// Formats the counts of outcomes: `3 runs: 2 valid, 1 invalid, ...`. If runs were not started, a
+/// line before that says how many.
 fn summary(tally: &Tally) -> String {
     let mut text = match tally.not_started() {
         0 => String::new(),

@@ -1,8 +1,8 @@
-//! The account that `confirm` keeps: which run comes next, when it has seen enough, and the chance
-//! that it has missed a defect which is still there. Pure.
+//! The statistics of `confirm`, which tests whether a defect is fixed: which run comes next, when
+//! enough runs have passed, and the probability of having missed the defect. Pure.
 //!
-//! Runs of the finding's scenario take turns with runs of a search. The measured rate applies only to
-//! the scenario, and only to its runs in which every fault acted.
+//! Runs of the finding's scenario alternate with runs of a search. The measured failure rate
+//! applies only to the scenario, and only to runs in which every fault had an effect.
 
 use report::exit_code::{Exit, Tally};
 
@@ -10,79 +10,86 @@ use crate::executor::jobs::RETRIES_MAX;
 use crate::explain::oracle::OracleAnswer;
 use crate::scenario::Rate;
 
-/// The greatest chance of a miss with which it ends.
-const RISK: f64 = 0.01;
-/// Without a measured rate, one of so many runs is assumed to fail.
+/// `confirm` passes once the probability of having missed the defect is at most this.
+const MISS_PROBABILITY_MAX: f64 = 0.01;
+/// Without a measured failure rate, the defect is assumed to show in one of this many runs.
 pub(crate) const ASSUMED_ONE_IN: u32 = 20;
-/// A search is given up after so many runs in a row that did not count.
-const SEARCH_MISSES_MAX: u32 = 12;
+/// `confirm` gives up its search after this many inconclusive runs in a row.
+const SEARCH_INCONCLUSIVE_MAX: u32 = 12;
 
+/// Where a run of `confirm` comes from: the finding's own scenario, or a search for the defect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Source {
+pub(crate) enum RunOrigin {
     Scenario,
     Search,
 }
 
+/// Counts the runs of one [`RunOrigin`].
 #[derive(Debug, Default)]
-pub(crate) struct Runs {
+pub(crate) struct OriginCounts {
     started: u32,
     pub(crate) passed: u32,
-    misses_in_a_row: u32,
+    inconclusive_in_a_row: u32,
 }
 
+/// The state of one `confirm` command: what its runs have shown so far.
 #[derive(Debug, Default)]
 pub(crate) struct Confirmation {
-    /// The rate of the scenario on the programs that had the defect.
+    /// How often the scenario failed on the binaries that had the defect, if that was measured.
     pub(crate) rate: Option<Rate>,
-    /// The number of passes that the user has asked for.
+    /// The number of passing runs that the user asked for. Replaces the rule based on
+    /// [`MISS_PROBABILITY_MAX`].
     pub(crate) asked: Option<u32>,
-    /// False for a finding without faults.
+    /// Whether runs of a search can help. False for a finding without faults.
     pub(crate) can_search: bool,
-    /// Whether the scenario waits for an event, and the search has not yet tried every injection point.
+    /// Whether the scenario waits for an event, and the search has not yet tried every injection
+    /// point.
     pub(crate) has_untried_points: bool,
-    pub(crate) scenario: Runs,
-    pub(crate) search: Runs,
+    pub(crate) scenario: OriginCounts,
+    pub(crate) search: OriginCounts,
     pub(crate) is_seen: bool,
     pub(crate) has_other_failure: bool,
     pub(crate) not_counted: u32,
-    /// The reason of the first run that did not count.
+    /// Why the first run that counted neither as a pass nor as the defect was inconclusive.
     pub(crate) reason: Option<String>,
 }
 
 impl Confirmation {
-    fn runs(&mut self, source: Source) -> &mut Runs {
+    fn runs(&mut self, source: RunOrigin) -> &mut OriginCounts {
         match source {
-            Source::Scenario => &mut self.scenario,
-            Source::Search => &mut self.search,
+            RunOrigin::Scenario => &mut self.scenario,
+            RunOrigin::Search => &mut self.search,
         }
     }
 
-    /// The source of the next run; none if no further run is of use.
-    pub(crate) fn start(&mut self) -> Option<Source> {
-        let has_scenario = self.scenario.misses_in_a_row <= RETRIES_MAX;
-        let has_search = self.can_search && self.search.misses_in_a_row < SEARCH_MISSES_MAX;
+    /// Chooses the source of the next run, and counts that run as started. `None` if the outcome is
+    /// decided, or if both sources have had too many inconclusive runs.
+    pub(crate) fn start(&mut self) -> Option<RunOrigin> {
+        let has_scenario = self.scenario.inconclusive_in_a_row <= RETRIES_MAX;
+        let has_search =
+            self.can_search && self.search.inconclusive_in_a_row < SEARCH_INCONCLUSIVE_MAX;
         let source = match () {
             () if self.is_seen || self.has_enough() => return None,
             () if has_scenario && (!has_search || self.scenario.started <= self.search.started) => {
-                Source::Scenario
+                RunOrigin::Scenario
             }
-            () if has_search => Source::Search,
+            () if has_search => RunOrigin::Search,
             () => return None,
         };
         self.runs(source).started += 1;
         Some(source)
     }
 
-    pub(crate) fn add(&mut self, source: Source, answer: &OracleAnswer) {
+    pub(crate) fn add(&mut self, source: RunOrigin, answer: &OracleAnswer) {
         match answer {
             OracleAnswer::Same => self.is_seen = true,
             OracleAnswer::Passed => {
                 self.runs(source).passed += 1;
-                self.runs(source).misses_in_a_row = 0;
+                self.runs(source).inconclusive_in_a_row = 0;
             }
             OracleAnswer::Other(reason) | OracleAnswer::NotReached(reason) => {
                 self.has_other_failure |= matches!(answer, OracleAnswer::Other(_));
-                self.runs(source).misses_in_a_row += 1;
+                self.runs(source).inconclusive_in_a_row += 1;
                 self.not_counted += 1;
                 self.reason.get_or_insert_with(|| reason.clone());
             }
@@ -93,19 +100,21 @@ impl Confirmation {
         self.scenario.passed + self.search.passed
     }
 
-    /// The measured rate, while the scenario still does what it did.
+    /// The measured failure rate, if it still applies: the scenario has passed at least once, and
+    /// its latest runs were not all inconclusive.
     pub(crate) fn usable_rate(&self) -> Option<Rate> {
-        self.rate
-            .filter(|_| self.scenario.passed > 0 && self.scenario.misses_in_a_row <= RETRIES_MAX)
+        self.rate.filter(|_| {
+            self.scenario.passed > 0 && self.scenario.inconclusive_in_a_row <= RETRIES_MAX
+        })
     }
 
-    /// The chance that a defect which is still there passes as often as this.
+    /// The probability that this many runs would have passed if the defect were still there.
     pub(crate) fn chance_of_miss(&self) -> f64 {
         let Some(rate) = self.usable_rate() else {
             return (1.0 - 1.0 / f64::from(ASSUMED_ONE_IN)).powf(self.passed().into());
         };
-        // The rate is an estimate, so this is the rule of succession, not a power. The run that found
-        // the defect has failed, even if no other seed did.
+        // The rate is an estimate, so this is the rule of succession, not a power. The run that
+        // found the defect has failed, even if no other seed did.
         let failed = f64::from(rate.failed.max(1));
         let runs = f64::from(rate.runs.max(rate.failed)) + f64::from(u8::from(rate.failed == 0));
         (0..self.scenario.passed)
@@ -114,17 +123,21 @@ impl Confirmation {
             .product()
     }
 
-    /// Whether the place of the defect may have another name now, which the search has not hit yet.
-    pub(crate) fn lacks_points(&self) -> bool {
+    /// Whether the search must first try more injection points. The scenario has never passed, so
+    /// the event at which it injects its fault may have been renamed.
+    pub(crate) fn needs_more_injection_points(&self) -> bool {
         self.has_untried_points && self.scenario.passed == 0
     }
 
     pub(crate) fn has_enough(&self) -> bool {
-        !self.lacks_points()
-            && self.asked.map_or(self.chance_of_miss() <= RISK, |asked| self.passed() >= asked)
+        !self.needs_more_injection_points()
+            && self.asked.map_or(self.chance_of_miss() <= MISS_PROBABILITY_MAX, |asked| {
+                self.passed() >= asked
+            })
     }
 
-    /// Programs with another failure are no good programs for `git bisect` either.
+    /// The exit status of `confirm`, suitable for `git bisect run`. Binaries that show another
+    /// failure do not count as good.
     pub(crate) fn tally(&self) -> Tally {
         let mut tally = Tally::for_bisect(1);
         tally.extend(self.is_seen.then_some(Exit::Invalid));
@@ -137,9 +150,9 @@ impl Confirmation {
 mod tests {
     use super::*;
 
-    /// Confirms a defect that always failed, with an oracle that answers by the source and the number
-    /// of a run. The search has tried all injection points after 200 runs.
-    fn confirmed(oracle: impl Fn(Source, u32) -> OracleAnswer) -> Confirmation {
+    /// Confirms a defect that always failed, with an oracle that answers by the source and the
+    /// number of a run. The search has tried all injection points after 200 runs.
+    fn confirmed(oracle: impl Fn(RunOrigin, u32) -> OracleAnswer) -> Confirmation {
         let mut account = Confirmation {
             rate: Some(Rate { failed: 5, runs: 5 }),
             can_search: true,
@@ -171,9 +184,9 @@ mod tests {
     fn a_renamed_function_is_found_by_the_search() {
         let renamed = |found_in| {
             confirmed(move |source, number| match source {
-                Source::Scenario => missed(),
-                Source::Search if number == found_in => OracleAnswer::Same,
-                Source::Search => OracleAnswer::Passed,
+                RunOrigin::Scenario => missed(),
+                RunOrigin::Search if number == found_in => OracleAnswer::Same,
+                RunOrigin::Search => OracleAnswer::Passed,
             })
         };
         assert_eq!(renamed(150).tally().exit_code(), 1);

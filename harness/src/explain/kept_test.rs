@@ -1,4 +1,5 @@
-//! The scenario of a failed run as a test that a team keeps: short, and still of use after a repair.
+//! Turns a failed run into a regression test that a team can keep: a short scenario that is still
+//! useful after the defect is fixed.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -24,24 +25,28 @@ use crate::scenario::{
 };
 use crate::usage::BadUsage;
 
-/// Options that a reader wants to see, also with their default values.
+/// The options that a kept scenario lists even if they have their default values, for the reader's
+/// sake.
 const ALWAYS_KEPT: [&str; 5] = ["nodes", "rate", "seed", "time-limit", "workload"];
-/// Options whose value is a path.
+/// The options of a scenario whose value is a path.
 const PATHS: [&str; 3] = ["adapter", "programs", "upgrade-to"];
 
-/// A finding with the scenario that shows it.
+/// A regression test: a finding, and the scenario that reproduces it.
 pub(crate) struct KeptTest {
     pub(crate) scenario: Scenario,
-    /// It names no failure if the scenario was written by hand.
+    /// The failures that the scenario is expected to show. Lists none if the scenario was written
+    /// by hand.
     pub(crate) finding: Identity,
-    /// The file or the folder that it comes from.
+    /// The scenario file, file of accepted findings or run folder from which the test was read.
     pub(crate) origin: PathBuf,
-    /// Its position in the file of accepted findings, if it comes from there.
+    /// The position of the test's entry in the file of accepted findings, if the test comes from
+    /// there.
     pub(crate) entry: Option<usize>,
 }
 
 impl KeptTest {
-    /// The test for a group of failures, whose lead the run in this folder has.
+    /// Builds the test for a `group` of failures from the run in the folder `run`. The primary
+    /// failure comes first in `group`.
     pub(crate) fn of_run(run: &Path, group: &[Signature]) -> anyhow::Result<KeptTest> {
         let evidence = evidence::of_run(run)?;
         let faults = faults_of(run)?;
@@ -61,7 +66,8 @@ impl KeptTest {
         Ok(KeptTest { scenario, finding, origin: run.to_owned(), entry: None })
     }
 
-    /// The finding that a user has named: by the link of its entry, by its file or page, or by its run.
+    /// Loads the test that the user named on the command line. `given` is the issue link of an
+    /// accepted entry, the file or page of a finding, or the folder of a failed run.
     pub(crate) fn find(
         given: &Path,
         accepted: &Accepted,
@@ -100,13 +106,14 @@ impl KeptTest {
         KeptTest { scenario, finding, origin, entry: None }
     }
 
-    /// The scenario with its table `[finding]`.
+    /// Returns the scenario, with the finding as its `[finding]` table.
     pub(crate) fn into_scenario(mut self) -> Scenario {
         self.scenario.finding = Some(self.finding);
         self.scenario
     }
 
-    /// Its run on the programs as they are now, perhaps with another description.
+    /// The options for running the test on the current binaries. If `description` is given, that
+    /// adapter file replaces the recorded one.
     pub(crate) fn spec(&self, description: Option<&Path>) -> anyhow::Result<RunSpec> {
         let recorded = RunSpec::with_steps_of(&self.scenario)?;
         let spec = description
@@ -122,19 +129,21 @@ impl KeptTest {
     }
 }
 
-/// The faults of a run. A run whose cluster did not start has no file for them.
+/// Reads the fault records of the run in the folder `run`. Empty if the cluster did not start.
 pub(super) fn faults_of(run: &Path) -> Result<Vec<FaultRecord>, recorded_run::ReadRunError> {
     recorded_run::faults(run)
         .or_else(|error| if detection::has_not_started(run) { Ok(Vec::new()) } else { Err(error) })
 }
 
-/// The description that a run or the file of a finding names.
+/// The path of the adapter file that `given` uses, where `given` is a run folder or the file of a
+/// finding.
 pub(crate) fn description_of(given: &Path) -> Option<PathBuf> {
     let file = if given.is_dir() { given.join(crate::scenario::FILE) } else { file_of(given) };
     Scenario::read(&file).ok()?.options.get("adapter").map(PathBuf::from)
 }
 
-/// The numbers of the steps of a run whose effect was not confirmed, from 1.
+/// The numbers, from 1, of the steps whose fault had no confirmed effect in the run in the folder
+/// `run`.
 pub(crate) fn idle_steps(run: &Path) -> anyhow::Result<BTreeSet<usize>> {
     idle_among(&RunSpec::from_run(run)?.steps, run)
 }
@@ -147,8 +156,8 @@ fn idle_among(steps: &[Step], run: &Path) -> anyhow::Result<BTreeSet<usize>> {
     Ok(idle.map(|(number, _)| number).collect())
 }
 
-/// The scenario of the run in this folder. It has only options that its system uses, and that differ
-/// from their defaults.
+/// Builds a short scenario for the run in the folder `run`. The scenario omits most options that
+/// the system ignores or that have their default values.
 fn scenario(run: &Path) -> anyhow::Result<Scenario> {
     let info = recorded_run::info(run)?;
     let faults = faults_of(run)?;
@@ -160,12 +169,13 @@ fn scenario(run: &Path) -> anyhow::Result<Scenario> {
 
     let mut scenario = spec.to_scenario(String::new());
     let defaults = RunSpec::default().search_path("").to_scenario(String::new()).options;
-    // A file with these two and without `first-start` or `spares` counts as one of an earlier release.
+    // A file that sets `fabric` but lacks `first-start` or `spares` would be taken for one of an
+    // earlier release.
     let looks_earlier = spec.changed_options().contains(&"fabric");
     scenario.options.retain(|name, value| match name {
         "system" => spec.adapter.is_none(),
         crate::scenario::LIMIT => true,
-        // They only decide which steps are drawn.
+        // These options only decide which steps are drawn, and the scenario lists its steps.
         "faults-at-once" | "interval" | "program" => false,
         "first-start" | "spares" if looks_earlier => true,
         _ if info.ignores(&name.replace('-', "_")) => false,
@@ -178,14 +188,15 @@ fn scenario(run: &Path) -> anyhow::Result<Scenario> {
     Ok(scenario)
 }
 
-/// The file with the scenario of a finding, given that file, its page or its text.
+/// The path of a finding's scenario (`.toml`), given that path or the path of the finding's `.html`
+/// or `.md` page.
 fn file_of(finding: &Path) -> PathBuf {
     let is_page =
         finding.extension().is_some_and(|extension| extension == "html" || extension == "md");
     if is_page { finding.with_extension("toml") } else { finding.to_owned() }
 }
 
-/// Reads that file.
+/// Reads the scenario of a finding, given a path that [`file_of`] accepts.
 fn read(finding: &Path) -> Result<Scenario, BadUsage> {
     Scenario::read(&file_of(finding)).map_err(|error| match error {
         ScenarioError::Read { path, source } => BadUsage(format!(
@@ -197,7 +208,8 @@ fn read(finding: &Path) -> Result<Scenario, BadUsage> {
     })
 }
 
-/// Removes the user's environment: the search path goes, and paths below `project` begin there.
+/// Makes `scenario` independent of the user's machine: removes the search path, and makes paths
+/// below `project` relative.
 pub(crate) fn make_relative(scenario: &mut Scenario, project: &Path) {
     scenario.options.unset("search-path");
     for name in PATHS {
@@ -209,7 +221,8 @@ pub(crate) fn make_relative(scenario: &mut Scenario, project: &Path) {
     }
 }
 
-/// Shortens the paths that are still absolute to their last name, for a text that others read.
+/// Reduces the absolute paths in `scenario` to their file names, so that a published report does
+/// not reveal the user's folders.
 pub(crate) fn hide_folders(scenario: &mut Scenario) {
     for name in PATHS {
         let path = scenario.options.get(name).map(PathBuf::from).filter(|path| path.is_absolute());
@@ -219,10 +232,11 @@ pub(crate) fn hide_folders(scenario: &mut Scenario) {
     }
 }
 
-/// The steps of a run, without those whose event never came, as far as they changed nothing. Their
-/// times are without postponements.
+/// The steps of `spec` that took part in the run, each with its start time. A step whose event
+/// never came is dropped, unless other steps may depend on it. The times exclude the delays by
+/// which the nemesis postponed steps.
 pub(crate) fn begun_steps(spec: &RunSpec, faults: &[FaultRecord]) -> Vec<BegunStep> {
-    // There a step has a part in the times and nodes of others.
+    // In such runs, even a step that never began influences the times and targets of other steps.
     let keeps_all = spec.episodes || spec.steps.iter().any(Step::is_dependent);
     // The last steps of a paced run never get a turn.
     let planned =

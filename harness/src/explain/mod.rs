@@ -1,12 +1,18 @@
-//! Makes a recorded run again, to learn more about it. Each function returns a value, and leaves its
-//! runs in a folder of its own below that of the run.
+//! Explains a failure by executing its run again, unchanged or with variations.
 //!
-//! | module | question |
+//! | module | question or job |
 //! |---|---|
-//! | `replay` | does it end the same way again? |
-//! | `shrink` | which faults and how much load does its failure need? |
-//! | `why` | from which moment on was its violation certain? |
-//! | `trace` | what did the nodes do around its faults and its violation? |
+//! | `replay` | does the run end the same way again? |
+//! | `shrink` | what is the smallest scenario that still fails? |
+//! | `isolate` | which classes of fault and which settings does the failure need? |
+//! | `why` | from which moment on was the violation certain? |
+//! | `trace` | what did the nodes do around the faults and the violation? |
+//! | `seeds` | how often does the scenario fail with other seeds? |
+//! | `confirmation` | have enough runs passed to call the defect fixed? |
+//! | `candidates` | generates the smaller runs that `shrink` and `isolate` try |
+//! | `oracle` | decides whether a run has reproduced the failure |
+//! | `rerun` | opens a recorded run in order to execute it again |
+//! | `kept_test` | turns a failed run into a regression test |
 
 mod candidates;
 pub(crate) mod confirmation;
@@ -20,16 +26,16 @@ pub(crate) mod shrink;
 pub(crate) mod trace;
 pub(crate) mod why;
 
-/// Whether the steps of an explanation are told on stderr.
+/// Whether a command such as `shrink` or `why` reports its progress on stderr.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Progress {
+pub(crate) enum Verbosity {
     Shown,
     Silent,
 }
 
-impl Progress {
+impl Verbosity {
     fn note(self, text: &str) {
-        if self == Progress::Shown {
+        if self == Verbosity::Shown {
             platform::output::note(text);
         }
     }

@@ -1,26 +1,31 @@
-//! Tells whether a run repeats a failure. Every command that repeats runs asks this oracle. Pure.
+//! Decides whether a run reproduces a given failure. Every command that repeats runs uses this
+//! [`Oracle`]. Pure.
 
 use std::fmt;
 
 use crate::acceptance::Accepted;
 use crate::failure::{Evidence, FaultEffects, Signature};
 
-/// The result of a run, for a command that looks for one failure.
+/// Whether a run reproduced the failure that an [`Oracle`] looks for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum OracleAnswer {
+    /// The run has the wanted failure.
     Same,
-    /// It lacks the failure, and has this other failure, which is not accepted.
+    /// The run lacks the wanted failure, but has the described other failure, which is not
+    /// accepted.
     Other(String),
+    /// The run could have shown the wanted failure, and did not.
     Passed,
-    /// It shows nothing, for this reason.
+    /// The run is inconclusive, for the given reason.
     NotReached(String),
 }
 
+/// Decides whether a run reproduces one particular failure.
 #[derive(Debug, Clone)]
 pub(crate) struct Oracle {
-    /// The forms of the failure. Any of them is the same failure.
+    /// The signatures to look for. A run that matches any of them has reproduced the failure.
     pub(crate) wanted: Vec<Signature>,
-    /// Other failures that do not matter.
+    /// The accepted findings. Their failures do not count as [`OracleAnswer::Other`].
     pub(crate) accepted: Accepted,
     pub(crate) faults: FaultEffects,
 }

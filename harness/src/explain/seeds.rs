@@ -1,4 +1,5 @@
-//! Repeats the scenario of a finding with many seeds, to see it fail and to measure how often.
+//! Repeats the scenario of a finding with many seeds, to reproduce its failure and to measure the
+//! failure rate.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -13,36 +14,38 @@ use crate::explain::oracle::{Oracle, OracleAnswer};
 use crate::run::RunSpec;
 use crate::scenario::Rate;
 
-/// A rate is known well enough after so many failures, or runs.
-const MEASURED: Rate = Rate { failed: 5, runs: 40 };
-/// The repetitions end once so many more runs have no verdict than have a verdict.
-const UNDECIDED_LEAD: u32 = 5;
+/// A failure rate is precise enough once either this many runs have failed, or this many were
+/// conclusive.
+const ENOUGH_FOR_RATE: Rate = Rate { failed: 5, runs: 40 };
+/// The repetitions stop once the inconclusive runs outnumber the conclusive runs by this much.
+const INCONCLUSIVE_SURPLUS_MAX: u32 = 5;
 
-/// The repetitions of a scenario.
-pub(crate) struct Seeds<'a> {
-    /// The run, with the first seed.
+/// A request to run one scenario with consecutive seeds.
+pub(crate) struct SeedSweep<'a> {
+    /// The options of the runs, with the first seed.
     pub(crate) spec: RunSpec,
     pub(crate) oracle: &'a Oracle,
-    /// Folder for the runs. Only the first run with the failure stays.
+    /// The folder for the runs. All runs but the first one with the failure are deleted.
     pub(crate) folder: &'a Path,
     pub(crate) jobs: usize,
     pub(crate) deadline: Instant,
 }
 
+/// How often a scenario failed when it was run with many seeds.
 #[derive(Debug, Default)]
-pub(crate) struct Repeated {
+pub(crate) struct SeedSweepResult {
     pub(crate) rate: Rate,
     /// The folder of the first run with the failure.
     pub(crate) failed_run: Option<PathBuf>,
 }
 
-/// Whether a rate needs no further runs.
+/// Whether `rate` rests on enough runs that no further runs are needed.
 pub(crate) fn is_measured(rate: Rate) -> bool {
-    rate.failed >= MEASURED.failed || rate.runs >= MEASURED.runs
+    rate.failed >= ENOUGH_FOR_RATE.failed || rate.runs >= ENOUGH_FOR_RATE.runs
 }
 
-/// Asks about a run of a finding's scenario. It passes only if all steps have acted, apart from those
-/// that were `idle` in the failed run too.
+/// Asks `oracle` about a run of a finding's scenario. The run counts as passed only if every step
+/// had an effect, apart from the steps that were `idle` in the original failed run too.
 pub(crate) fn ask_about_steps(
     oracle: &Oracle,
     run: &ChildRun,
@@ -61,13 +64,14 @@ pub(crate) fn ask_about_steps(
     }
 }
 
-impl Seeds<'_> {
-    /// Makes runs until `is_enough`, until the time is up, or until too many have no verdict.
+impl SeedSweep<'_> {
+    /// Executes runs until `is_enough` holds for the failure rate, the deadline is near, or too
+    /// many runs were inconclusive.
     pub(crate) fn repeat(
         &self,
         runs: &ChildRuns,
         is_enough: impl Fn(Rate) -> bool,
-    ) -> io::Result<Repeated> {
+    ) -> io::Result<SeedSweepResult> {
         let mut pool = Pool::new(runs, self.jobs);
         let spec = RunSpec { near: None, ..self.spec.clone() };
         let mut seeds = (0..).map(|number| spec.seed.unwrap_or_default().wrapping_add(number));
@@ -80,10 +84,10 @@ impl Seeds<'_> {
             let out = self.folder.join(seed.to_string());
             Ok(Some(((), Request::with_scenario(&spec.clone().seed(seed), String::new(), &out)?)))
         };
-        let mut repeated = Repeated::default();
+        let mut repeated = SeedSweepResult::default();
         let mut undecided = 0;
         while !is_enough(repeated.rate)
-            && undecided < repeated.rate.runs + UNDECIDED_LEAD
+            && undecided < repeated.rate.runs + INCONCLUSIVE_SURPLUS_MAX
             && let Some(((), run)) = pool.next_in_order(&mut request)?
         {
             let answer = self.oracle.ask(&run.evidence());

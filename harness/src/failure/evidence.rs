@@ -1,4 +1,5 @@
-//! Everything that a run says about its system, in a form that outlives the files of the run.
+//! [`Evidence`]: the summary of a run from which results are computed. The summary is stored, so it
+//! outlives the files of the run.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -9,85 +10,94 @@ use serde::{Deserialize, Serialize};
 
 use super::{FaultsAndSettings, Signature};
 
-/// The checks that are unknown if a fault did not act, or met no operation.
+/// The checks that are inconclusive if a fault had no effect, or overlapped with no operation.
 const FAULT_CHECKS: [&str; 2] = ["faults", "exercised-under-fault"];
 
-/// A run without failures and gaps is valid.
+/// What one run showed about the system under test. A run with neither `failures` nor
+/// `inconclusive` checks is valid.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Evidence {
     pub(crate) conditions: RunConditions,
     pub(crate) failures: Vec<Signature>,
 
+    /// The failures that happened before some class of fault began, which therefore cannot be their
+    /// cause.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) early: Vec<EarlyFailure>,
     #[serde(rename = "gaps")]
     pub(crate) inconclusive: Vec<InconclusiveCheck>,
 }
 
-/// A failure that was proved before some class of fault began.
+/// A failure that had already happened before some class of fault of its run began. For example, a
+/// stale read during a partition is early if the run later had a power loss.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct EarlyFailure {
     pub(crate) failure: Signature,
-    /// The classes that had begun by then.
+    /// The fault classes that had begun by the time of `failure`. Only these can have caused it.
     pub(crate) faults: BTreeSet<FaultClass>,
 }
 
-/// The things that happened in a run, whatever was planned.
+/// The system, faults, settings and workloads that a run really had, as opposed to those planned.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct RunConditions {
-    /// The name of the system in its description.
+    /// The name of the system under test, as given in its adapter file.
     pub(crate) system: String,
-    /// The number of nodes; none in the searches of earlier releases.
+    /// The number of nodes. `None` in the searches of earlier releases, which did not record it.
     pub(crate) nodes: Option<u16>,
-    /// The classes of the faults that began, and all settings.
+    /// The classes of the faults that were injected, and all settings of the system.
     pub(crate) had: FaultsAndSettings,
-    /// The kinds of those faults.
+    /// The kinds of the faults that were injected, such as `partition` or `kill`.
     pub(crate) faults: BTreeSet<String>,
     pub(crate) workloads: BTreeSet<String>,
-    /// The functions of its operations, such as `cas`.
+    /// The functions (`f`) of the operations in the history, such as `cas`.
     pub(crate) operations: BTreeSet<String>,
 }
 
-/// A reason why a run does not show that its system is correct.
+/// A check that gave neither "valid" nor "invalid", so that its run does not show the system to be
+/// correct.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct InconclusiveCheck {
     pub(crate) kind: InconclusiveKind,
     pub(crate) check: String,
-    /// None if it concerns all workloads of the run.
+    /// The workload that was checked. `None` if the check concerns all workloads of the run.
     pub(crate) workload: Option<String>,
     pub(crate) reason: String,
 }
 
+/// Why a check was inconclusive, which decides whether another run can replace this run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum InconclusiveKind {
-    /// Breakwater's attempt missed, as when a fault did not act. Another run makes up for it.
+    /// The run did not test what it should, for example because a fault had no effect. A successful
+    /// retry replaces the run.
     #[serde(rename = "missed")]
     NothingTested,
-    /// The run may have a failure that no check could decide. No other run makes up for it.
+    /// The run may contain a failure that no check could decide, for example because a checker ran
+    /// out of time. A retry cannot replace the run.
     Undecided,
 }
 
-/// Whether a run needs evidence about its faults to be valid.
+/// Whether a run only counts as valid if its faults are confirmed to have had an effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FaultEffects {
-    /// Each must have acted on operations.
+    /// Each fault must have taken effect while operations were running.
     Required,
-    /// The caller leaves faults out on purpose, or does not depend on their effect.
+    /// Faults without an effect are fine: the caller drops faults on purpose, or does not depend on
+    /// them.
     Optional,
 }
 
 impl FaultEffects {
-    /// Whether a run is only valid if this check is.
+    /// Whether a run can only be valid if the check named `check` is conclusive.
     pub(crate) fn require(self, check: &str) -> bool {
         self == FaultEffects::Required || !FAULT_CHECKS.contains(&check)
     }
 }
 
 impl Evidence {
-    /// The result of the run by itself, if no failure is accepted.
+    /// The exit status that the run gets on its own, if none of its failures is accepted.
     pub(crate) fn exit(&self) -> Exit {
         match self.violations().next() {
             Some(_) => Exit::Invalid,
@@ -101,8 +111,11 @@ impl Evidence {
         self.failures.iter().filter(|failure| failure.check != super::RECOVERY)
     }
 
-    /// The settings of the run, and the faults that can have a part in each of these failures. A loss
-    /// looks like a stale read at first, so it counts from the first stale read of its workload.
+    /// The settings of the run, and the fault classes that had begun before each of `failures` and
+    /// so can have caused them all.
+    ///
+    /// A lost write looks like a stale read at first, so a loss is dated to the first stale read of
+    /// its workload.
     pub(crate) fn had_before(&self, failures: &[Signature]) -> FaultsAndSettings {
         let mut had = self.conditions.had.clone();
         let stale_reads = Vec::from_iter(failures.iter().filter_map(Signature::as_stale_read));
@@ -115,8 +128,9 @@ impl Evidence {
         had
     }
 
-    /// The failures behind which other failures could hide. A check that fails as a whole hides little if
-    /// another check of its workload names each anomaly.
+    /// The failures of the run that could mask other failures (see [`Signature::may_mask_others`]).
+    /// An unspecific failure is left out if another check of the same workload reports specific
+    /// anomalies.
     pub(crate) fn masking_failures(&self) -> impl Iterator<Item = &Signature> {
         self.failures.iter().filter(|failure| {
             let names_it = |other: &Signature| {
@@ -130,7 +144,7 @@ impl Evidence {
     }
 }
 
-/// The result of the run in a few words, such as `invalid by linearizable`.
+/// Formats the result of the run in a few words, such as `invalid by linearizable`.
 impl fmt::Display for Evidence {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let checks = BTreeSet::from_iter(self.violations().map(|failure| failure.check.as_str()));
@@ -151,7 +165,7 @@ impl fmt::Display for Evidence {
 }
 
 impl InconclusiveCheck {
-    /// A gap of the whole run.
+    /// Creates an inconclusive check that concerns all workloads of the run.
     pub(crate) fn new(kind: InconclusiveKind, check: &str, reason: String) -> InconclusiveCheck {
         InconclusiveCheck { kind, check: check.to_owned(), workload: None, reason }
     }
@@ -159,7 +173,8 @@ impl InconclusiveCheck {
 
 #[cfg(test)]
 impl Evidence {
-    /// A run of `register` on the system `db`, with these kinds of fault and settings.
+    /// For tests: a run of `register` on the system `db`. `had` lists kinds of fault and settings,
+    /// and `failures` are parsed by [`Signature::example`].
     pub(crate) fn example(had: &[&str], failures: &[&str]) -> Evidence {
         let conditions = RunConditions {
             system: "db".to_owned(),

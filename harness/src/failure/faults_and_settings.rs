@@ -1,4 +1,5 @@
-//! Classes of fault together with settings.
+//! [`FaultsAndSettings`]: the conditions of a run, in a form that can be compared with the
+//! conditions that a failure needs.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,8 +13,9 @@ use serde::{Deserialize, Serialize};
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct FaultsAndSettings {
     pub(crate) faults: BTreeSet<FaultClass>,
-    /// Each is `NAME=VALUE` or `--OPTION=VALUE`; several values of a name are alternatives. A bare
-    /// `--OPTION` means any unusual value.
+    /// Settings of the system (`NAME=VALUE`) and options of the harness (`--OPTION=VALUE`). Several
+    /// values for one name are alternatives. A bare `--OPTION` stands for any value but the usual
+    /// one.
     pub(crate) settings: BTreeSet<String>,
 }
 
@@ -22,30 +24,32 @@ impl FaultsAndSettings {
         self.faults.is_empty() && self.settings.is_empty()
     }
 
-    /// Whether a run that had these has met the `needed` faults and settings.
+    /// Whether a run with the faults and settings of `self` satisfies all that is `needed`.
     pub(crate) fn meet(&self, needed: &FaultsAndSettings) -> bool {
         self.meet_faults(&needed.faults)
             && needed.settings.iter().all(|setting| self.meet_setting(setting, needed))
     }
 
-    /// Whether they have each class, or a class that includes it.
+    /// Whether `self` has each `needed` fault class, or a stronger class that includes it. For
+    /// example, a power loss includes a restart.
     pub(crate) fn meet_faults(&self, needed: &BTreeSet<FaultClass>) -> bool {
         needed.is_subset(&self.faults.iter().flat_map(|class| class.and_milder()).collect())
     }
 
-    /// Whether they have this setting, or one of its alternatives among `needed`.
+    /// Whether `self` has `setting`, or another value that `needed` allows for the same name.
     pub(crate) fn meet_setting(&self, setting: &str, needed: &FaultsAndSettings) -> bool {
         let name = FaultsAndSettings::name_of(setting);
         let mut own = self.settings.iter().filter(|own| FaultsAndSettings::name_of(own) == name);
         own.any(|own| setting == name || needed.settings.contains(own))
     }
 
+    /// The part of `setting` before the `=`: `sync` for `sync=off`.
     pub(crate) fn name_of(setting: &str) -> &str {
         setting.split('=').next().unwrap_or_default()
     }
 }
 
-/// Such as `a restart and sync=off`.
+/// Formats the conditions as a phrase, such as `a restart and sync=off`.
 impl fmt::Display for FaultsAndSettings {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut parts =
@@ -62,7 +66,8 @@ impl fmt::Display for FaultsAndSettings {
 
 #[cfg(test)]
 impl FaultsAndSettings {
-    /// From kinds of fault, and settings.
+    /// For tests: builds the value from a mix of fault kinds and settings, such as
+    /// `["kill", "sync=off"]`.
     pub(crate) fn example(parts: &[&str]) -> FaultsAndSettings {
         FaultsAndSettings {
             faults: parts.iter().copied().filter_map(FaultClass::of).collect(),

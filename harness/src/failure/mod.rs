@@ -1,9 +1,14 @@
-//! Failures as values. Pure.
+//! The types that describe what went wrong in a run. Pure: `run::detection` creates these values
+//! from the files of a run, and grouping, acceptance and the explanations work on them.
 //!
-//! ```text
-//! Failure  = Signature + node, time, operations      made in `run`, where it is observed
-//! Evidence = the signatures of a run + its Conditions + its Gaps      all that `findings` decides by
-//! ```
+//! | file | content |
+//! |---|---|
+//! | `mod.rs` | [`Failure`]: a signature with its node, time and counterexample; names of checks |
+//! | `signature.rs` | [`Signature`]: identifies a failure across runs |
+//! | `evidence.rs` | [`Evidence`]: the signatures, inconclusive checks and conditions of one run |
+//! | `faults_and_settings.rs` | [`FaultsAndSettings`]: what a run had, or what a failure needs |
+//! | `trigger.rs` | [`Trigger`]: the conditions that experiments have shown a failure to need |
+//! | `title.rs` | the title of a failure in reports |
 
 mod evidence;
 mod faults_and_settings;
@@ -22,10 +27,11 @@ pub(crate) use self::evidence::{
     EarlyFailure, Evidence, FaultEffects, InconclusiveCheck, InconclusiveKind, RunConditions,
 };
 pub(crate) use self::faults_and_settings::FaultsAndSettings;
-pub(crate) use self::signature::{ANY, SIGNALLED, Signature, without_numbers};
+pub(crate) use self::signature::{ANY, SIGNAL_LOCATION_SUFFIX, Signature, without_numbers};
 pub(crate) use self::trigger::Trigger;
 
-/// The checks whose failures are no anomalies of a history.
+/// The name of the check of assertions. This and the following constants name the checks that look
+/// at something other than a workload's history.
 pub(crate) const ASSERTIONS: &str = report::assertions::NAME;
 pub(crate) const CLUSTER: &str = "cluster";
 pub(crate) const COMMANDS: &str = "commands";
@@ -33,6 +39,7 @@ pub(crate) const CRASH: &str = "crash";
 pub(crate) const ENDS: &str = "ends";
 pub(crate) const RECOVERY: &str = "recovery";
 pub(crate) const REPLICAS: &str = "replicas";
+/// The name of the check that fails if a simulated node spins without making progress.
 pub(crate) const SPIN: &str = "progress";
 pub(crate) const START: &str = "start";
 pub(crate) const STARVED: &str = "starved";
@@ -42,22 +49,27 @@ pub(crate) const TERMS: &str = "terms";
 pub(crate) const HARNESS: &str = "harness";
 /// The check name under which a run is inconclusive if it exited with a usage error (254).
 pub(crate) const USAGE: &str = "usage";
-/// The first request to a node that should have recovered.
+/// The value of [`Signature::asked`] for a status request, which is the first request to a node
+/// that should have recovered.
 const STATUS: &str = "status";
 
-/// Anomalies that prove a loss.
+/// The anomalies that prove that the system lost data.
 pub(crate) const LOSSES: [&str; 3] = ["lost-element", "lost-row", "lost-write"];
-/// The anomalies into which the failures of a linearizable object are divided.
+/// The anomaly of a history that is linearizable except that reads returned outdated values.
 pub(crate) const STALE_READ: &str = "stale-read";
+/// The anomaly of a violation of linearizability for which no more specific anomaly was found.
 pub(crate) const NOT_LINEARIZABLE: &str = "not-linearizable";
+/// The anomaly of a read that returned a value which no client had written.
 pub(crate) const UNWRITTEN_VALUE: &str = "unwritten-value";
-/// A write of unknown outcome was read and went away again, and no acknowledged write was lost.
+/// The anomaly in which an indeterminate (`info`) write was read and later disappeared, while no
+/// acknowledged write was lost.
 pub(crate) const VANISHED_WRITE: &str = "vanished-write";
 
-/// Whether the check of this name judges the history of a workload. A custom checker may have any name,
-/// so the checks of the run itself are listed.
-pub(crate) fn judges_history(check: &str) -> bool {
-    const OF_THE_RUN: [&str; 17] = [
+/// Whether the check named `check` examines the history of a workload, as `linearizable` does and
+/// `crash` does not.
+pub(crate) fn is_history_check(check: &str) -> bool {
+    // A custom checker may have any name, so the other checks are the ones to list.
+    const NON_HISTORY_CHECKS: [&str; 17] = [
         CLUSTER,
         STARVED,
         ENDS,
@@ -76,42 +88,44 @@ pub(crate) fn judges_history(check: &str) -> bool {
         "leaders",
         "upgrade",
     ];
-    !OF_THE_RUN.contains(&check) && !is_limit(check)
+    !NON_HISTORY_CHECKS.contains(&check) && !is_limit(check)
 }
 
-/// Whether the check of this name holds a figure against a `--limit`.
+/// Whether the check named `check` compares a metric with a threshold given by `--limit`.
 pub(crate) fn is_limit(check: &str) -> bool {
     check.starts_with("limit ")
 }
 
-/// One thing that a system did wrong in a run.
+/// One thing that the system under test did wrong in a run, such as a crash or a stale read.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Failure {
     pub(crate) signature: Signature,
     /// The node that failed, or gave the wrong answer.
     pub(crate) node: Option<NodeId>,
-    /// The times of its operations, or the time of a crash, in ns since the run began. Its cause may
-    /// lie outside of this span.
+    /// When the failure showed, in nanoseconds since the run began: the interval of the operations
+    /// that prove it, or the instant of a crash. The cause may lie outside of this interval.
     pub(crate) span: Option<Range<u64>>,
-    /// Its check, with a sentence and an example of this failure alone.
+    /// The result of the check that failed, reduced to the summary and the example of this one
+    /// failure.
     pub(crate) check: Check,
-    /// The offset of the line that reports a crash, in the log of its node.
+    /// For a crash: the offset in the node's log of the line that reports the crash.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) log_offset: Option<u64>,
-    /// A time by which the history had already violated linearizability, if its example ends after a
-    /// further class of fault began.
+    /// A time at which the history had already violated linearizability, just before a further
+    /// class of fault began. Shows that this class is not the cause, although the checker's
+    /// counterexample ends later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) violated_by: Option<u64>,
 }
 
 impl Failure {
-    /// A failure that no operations show.
+    /// Creates a failure without a counterexample in the history, such as a crash.
     pub(crate) fn new(signature: Signature, node: Option<NodeId>, sentence: String) -> Failure {
         let check = Check::new(&signature.check, Verdict::Invalid, sentence);
         Failure { signature, node, span: None, check, log_offset: None, violated_by: None }
     }
 
-    /// The failure that the first example of this check shows.
+    /// Creates the failure that the first anomaly or counterexample of `check` shows.
     pub(crate) fn shown_by(signature: Signature, mut check: Check) -> Failure {
         check.anomalies.truncate(1);
         check.counterexamples.truncate(1);
@@ -123,8 +137,8 @@ impl Failure {
         failure
     }
 
-    /// A node or a cluster that did not recover: it was `asked` for something, and last gave this
-    /// answer.
+    /// Creates the failure of a node, or of the cluster, that did not recover after the faults were
+    /// healed. `asked` is the request that was not served, and `answer` the last error.
     pub(crate) fn unrecovered(
         node: Option<NodeId>,
         asked: &str,
@@ -140,27 +154,28 @@ impl Failure {
         Failure::new(signature, node, sentence)
     }
 
-    /// The failure in words, with the details of its run.
+    /// A one-sentence description of the failure, with run-specific details such as nodes and
+    /// values.
     pub(crate) fn sentence(&self) -> &str {
         &self.check.summary
     }
 
-    /// The operations that show it.
+    /// The operations of the counterexample. Empty for a failure that has none, such as a crash.
     pub(crate) fn operations(&self) -> &[CounterexampleOperation] {
         let of_anomaly = self.check.anomalies.first().map(|anomaly| &anomaly.operations[..]);
         let of_example = self.check.counterexamples.first().map(|example| &example.operations[..]);
         of_anomaly.or(of_example).unwrap_or_default()
     }
 
-    /// The time by which its operations had proved it. Only a counterexample to linearizability needs no
-    /// later operation.
+    /// The time at which the counterexample was complete. `None` unless the failure violates
+    /// linearizability, because the proofs of other checks may depend on later operations.
     pub(crate) fn proved_at(&self) -> Option<u64> {
         let is_whole_proof =
             self.check.name == "linearizable" && !self.check.counterexamples.is_empty();
         Some(self.span.as_ref().filter(|_| is_whole_proof)?.end)
     }
 
-    /// The steps of its explanation.
+    /// The checker's explanation of why the counterexample is illegal, one sentence per step.
     pub(crate) fn explanation(&self) -> &[String] {
         let of_anomaly = self.check.anomalies.first().map(|anomaly| &anomaly.explanation[..]);
         let of_example = self.check.counterexamples.first().map(|example| &example.explanation[..]);
@@ -177,7 +192,7 @@ impl Failure {
     }
 }
 
-/// The sentences of these failures, as the facts of a run have them.
+/// The [`Failure::sentence`] of each failure, which is the form that a run's `facts.json` stores.
 pub(crate) fn sentences(failures: &[Failure]) -> Vec<String> {
     failures.iter().map(|failure| failure.sentence().to_owned()).collect()
 }

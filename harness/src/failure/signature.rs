@@ -1,4 +1,4 @@
-//! The part of a failure that is the same in every run with its defect.
+//! [`Signature`]: the part of a failure that is the same in every run that hits the same defect.
 
 use std::fmt;
 
@@ -11,12 +11,13 @@ use super::{
     VANISHED_WRITE,
 };
 
-/// In a file that people edit, this stands for any text.
+/// The wildcard that matches any text in a field of a [`Signature`]. Users can write it in the file
+/// of accepted findings.
 pub(crate) const ANY: &str = "{any}";
-/// The end of a location that is the function which a signal has interrupted.
-pub(crate) const SIGNALLED: &str = "()";
-/// Anomalies that every failure of their check has.
-const WHOLE_CHECK: [&str; 7] = [
+/// The suffix that marks a [`Signature::location`] as the function in which a fatal signal arrived.
+pub(crate) const SIGNAL_LOCATION_SUFFIX: &str = "()";
+/// Anomalies that every failure of their check has, and that therefore do not tell defects apart.
+const UNSPECIFIC_ANOMALIES: [&str; 7] = [
     NOT_LINEARIZABLE,
     "causal-reverse",
     "duplicate-id",
@@ -25,41 +26,43 @@ const WHOLE_CHECK: [&str; 7] = [
     "two-holders",
     "unbounded-staleness",
 ];
-/// Cycles of transactions, and the suffixes of their milder forms, which need the order of a process
-/// or of real time.
+/// Adya's anomalies that are cycles of dependencies between transactions.
 const CYCLES: [&str; 5] = ["G0", "G1c", "G-single", "G-nonadjacent", "G2-item"];
+/// The suffixes of the forms of a cycle, from the most severe to the mildest. The milder forms are
+/// cycles only with edges of process order or of real-time order.
 const CYCLE_SUFFIXES: [&str; 3] = ["", "-process", "-realtime"];
-/// The words of dates in logs.
+/// Names of months and weekdays in log timestamps, which [`without_numbers`] treats as numbers.
 const DATE_WORDS: [&str; 19] = [
     "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec", "Mon",
     "Tue", "Wed", "Thu", "Fri", "Sat", "Sun",
 ];
 
-/// The name of a failure. It has no node, no time and no sentence of Breakwater.
+/// Identifies a failure across runs. A signature leaves out what varies between runs (node, time,
+/// numbers) and Breakwater's own wording, which may change between releases.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Signature {
-    /// The check that noticed it, such as `linearizable` or `crash`.
+    /// The name of the check that failed, such as `linearizable` or `crash`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) check: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) workload: Option<String>,
-    /// Such as `stale-read` or `G1a`.
+    /// The kind of anomaly that the checker found, such as `stale-read` or `G1a`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) anomaly: Option<String>,
-    /// The name of an assertion, a test command or a child process.
+    /// The name of the assertion, test command or child process that failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) name: Option<String>,
-    /// The request that a node did not serve, such as `write`.
+    /// For a failed recovery: the request that a node did not serve, such as `write`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) asked: Option<String>,
-    /// The end of a process, such as `SIGSEGV` or `status 3`.
+    /// How the failed process exited, such as `SIGSEGV` or `status 3`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) ended: Option<String>,
-    /// The system's own words, [`without_numbers`].
+    /// The error or panic message of the system under test, normalised by [`without_numbers`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) message: Option<String>,
-    /// The file or function of a crash.
+    /// For a crash: the source file or function in which the node crashed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) location: Option<String>,
 }
@@ -69,7 +72,7 @@ impl Signature {
         Signature { check: check.to_owned(), ..Signature::default() }
     }
 
-    /// Names every failure of a check.
+    /// A wildcard signature that matches every failure of the check named `check`.
     pub(crate) fn any_of_check(check: &str) -> Signature {
         let any = || Some(ANY.to_owned());
         Signature {
@@ -83,25 +86,25 @@ impl Signature {
         }
     }
 
-    /// The one definition of "the same failure": all fields are equal. This signature may leave out
-    /// its check and its workload, and may have [`ANY`] in its texts.
-    ///
-    /// A read and a write that fail with the same answer count as equal. Which of them a node is asked
-    /// for depends on the operations that it happened to serve before the first fault.
+    /// Whether `self`, taken as a pattern, matches the failure `seen`. This is the only definition
+    /// of "the same failure": all fields must be equal, except that `self` may omit its check and
+    /// its workload, and may contain the wildcard [`ANY`].
     pub(crate) fn names(&self, seen: &Signature) -> bool {
         let fits = |own: &Option<String>, seen: &Option<String>| {
             matches(own.as_deref().unwrap_or_default(), seen.as_deref().unwrap_or_default())
         };
         let is_operation = |it: &Signature| matches!(it.asked.as_deref(), Some("read" | "write"));
+        // A read and a write that fail with the same answer count as equal. Which of the two a
+        // recovering node gets depends on what it happened to serve before the first fault.
         if is_operation(self) && is_operation(seen) && self.asked != seen.asked {
             return self.names(&Signature { asked: self.asked.clone(), ..seen.clone() });
         }
         if let Some(message) = self.upgraded_message().filter(|_| self.message != seen.message) {
             return Signature { message: Some(message.to_owned()), ..self.clone() }.names(seen);
         }
-        // Earlier releases did not read such a location.
+        // Signatures stored by earlier releases lack the function in which a signal arrived.
         if self.location.is_none()
-            && seen.location.as_ref().is_some_and(|it| it.ends_with(SIGNALLED))
+            && seen.location.as_ref().is_some_and(|it| it.ends_with(SIGNAL_LOCATION_SUFFIX))
         {
             return self.names(&Signature { location: None, ..seen.clone() });
         }
@@ -110,8 +113,9 @@ impl Signature {
             && self.details().into_iter().zip(seen.details()).all(|(own, seen)| fits(own, seen))
     }
 
-    /// The message for a failed recovery that an earlier release has named. Those releases dropped the
-    /// error of a status, and kept the words of the harness.
+    /// If `self` is a failed recovery that an earlier release stored, returns its message in
+    /// today's form. Those releases dropped the error of a status request, and kept the harness's
+    /// own words in the message.
     fn upgraded_message(&self) -> Option<&str> {
         match self.message.as_deref() {
             _ if self.check != RECOVERY || self.follows_exit() => None,
@@ -122,7 +126,8 @@ impl Signature {
         }
     }
 
-    /// Whether it names this failure, or the loss of an acknowledged write in its place.
+    /// Whether accepting `self` also accepts `seen`: either `self` matches `seen`, or `self` is a
+    /// loss of acknowledged writes and `seen` the milder loss of an unacknowledged write.
     pub(crate) fn covers(&self, seen: &Signature) -> bool {
         let is_loss = self
             .anomaly
@@ -134,18 +139,19 @@ impl Signature {
                 && self.names(&Signature { anomaly: self.anomaly.clone(), ..seen.clone() })
     }
 
-    /// Whether it is a failed recovery that the exit of nodes explains.
+    /// Whether this failure is a failed recovery that is explained by nodes having exited.
     pub(crate) fn follows_exit(&self) -> bool {
         self.check == RECOVERY && self.ended.as_deref().is_some_and(|ended| ended != ANY)
     }
 
-    /// Whether it is a crash or a hang.
+    /// Whether this failure is a crash, or a hang (a failed recovery although no node exited).
     pub(crate) fn is_outage(&self) -> bool {
         self.check == CRASH || self.check == RECOVERY && !self.follows_exit()
     }
 
-    /// Whether the failures share a row of a night; this accepts nothing. The messages of one test command
-    /// may differ in one word of several, such as a random name.
+    /// Whether a campaign's report lists `self` and `seen` in one row. This is looser than
+    /// [`Signature::names`], and is never used to accept a failure: the workload is ignored, and
+    /// the messages of a test command may differ in one word, such as a random name.
     pub(crate) fn resembles(&self, seen: &Signature) -> bool {
         let [own, other] = [self, seen]
             .map(|it| Vec::from_iter(it.message.iter().flat_map(|text| text.split(' '))));
@@ -154,25 +160,27 @@ impl Signature {
             && own.len() == other.len()
             && own.iter().zip(&other).filter(|(own, other)| own != other).count() == 1;
         let message = if is_alike { &seen.message } else { &self.message };
-        Signature { message: message.clone(), ..self.anywhere() }.names(seen)
+        Signature { message: message.clone(), ..self.in_any_workload() }.names(seen)
     }
 
     fn details(&self) -> [&Option<String>; 6] {
         [&self.anomaly, &self.name, &self.asked, &self.ended, &self.message, &self.location]
     }
 
-    /// The same failure in any workload. A stale read means the same in every check too.
-    pub(crate) fn anywhere(&self) -> Signature {
+    /// A pattern that matches this failure in any workload. For a stale read the pattern also
+    /// matches any check, because that anomaly means the same in all of them.
+    pub(crate) fn in_any_workload(&self) -> Signature {
         let check = if self.is_stale_read() { String::new() } else { self.check.clone() };
         Signature { check, workload: None, ..self.clone() }
     }
 
-    /// This failure, and the milder anomalies as which the same behaviour shows with other timing.
+    /// This signature, followed by those of the milder anomalies that the same defect can cause
+    /// with other timing. For example, `G1c` also gives `G1c-process` and `G1c-realtime`.
     pub(crate) fn and_milder(&self) -> Vec<Signature> {
         let with = |anomaly: String| Signature { anomaly: Some(anomaly), ..self.clone() };
         let anomaly = self.anomaly.as_deref().unwrap_or_default();
         if self.is_stale_read() {
-            return vec![self.anywhere()];
+            return vec![self.in_any_workload()];
         }
         if anomaly == NOT_LINEARIZABLE {
             return vec![self.clone(), with(STALE_READ.to_owned())];
@@ -184,14 +192,15 @@ impl Signature {
         std::iter::once(self.clone()).chain(milder.map(with)).collect()
     }
 
-    /// The mildest violation of linearizability in its workload; none if it is no such violation.
+    /// This signature with its anomaly replaced by `stale-read`, the mildest violation of
+    /// linearizability. `None` unless the anomaly is `stale-read` or `not-linearizable`.
     pub(crate) fn as_stale_read(&self) -> Option<Signature> {
         let is_violation =
             self.is_stale_read() || self.anomaly.as_deref() == Some(NOT_LINEARIZABLE);
         is_violation.then(|| Signature { anomaly: Some(STALE_READ.to_owned()), ..self.clone() })
     }
 
-    /// Whether the cluster missed the time limit of its start, although no node exited.
+    /// Whether the cluster did not start within the time limit, although no node exited.
     pub(crate) fn is_slow_start(&self) -> bool {
         self.check == START && self.ended.is_none()
     }
@@ -200,33 +209,35 @@ impl Signature {
         self.anomaly.as_deref() == Some(STALE_READ)
     }
 
-    /// Whether it is wrong data: an anomaly of a history, or replicas that differ.
-    pub(crate) fn is_of_data(&self) -> bool {
+    /// Whether this failure is about wrong data: an anomaly in a history, or replicas that differ.
+    pub(crate) fn is_wrong_data(&self) -> bool {
         self.workload.is_some() || self.anomaly.is_some() || self.check == REPLICAS
     }
 
-    /// A run with a node that spins does not end by itself, and a run that does not start has no faults.
+    /// Whether a run with this failure can be varied to find the failure's trigger. A run with a
+    /// spinning node does not end by itself, and a run that does not start has no faults to vary.
     pub(crate) fn allows_experiments(&self) -> bool {
         ![SPIN, START].contains(&self.check.as_str())
     }
 
-    /// Whether it says no more than that its check has failed.
+    /// Whether this signature says only which check failed, with no detail that tells defects
+    /// apart.
     pub(crate) fn is_whole_check(&self) -> bool {
         let says_nothing = |detail: &str| {
-            detail.replace(ANY, "").trim().is_empty() || WHOLE_CHECK.contains(&detail)
+            detail.replace(ANY, "").trim().is_empty() || UNSPECIFIC_ANOMALIES.contains(&detail)
         };
         self.details().into_iter().flatten().all(|detail| says_nothing(detail))
     }
 
-    /// Whether other defects could hide behind it, so that its run is no valid run even if this
-    /// failure is accepted.
+    /// Whether this failure could mask other defects, as a cluster that never recovers masks lost
+    /// writes. A run with such a failure does not count as valid even if the failure is accepted.
     pub(crate) fn may_mask_others(&self) -> bool {
         [RECOVERY, SPIN, START].contains(&self.check.as_str())
-            || self.is_of_data() && self.is_whole_check()
+            || self.is_wrong_data() && self.is_whole_check()
     }
 }
 
-/// Such as `set-full: lost-element, in the workload set`.
+/// Formats the signature as one line, such as `set-full: lost-element, in the workload set`.
 impl fmt::Display for Signature {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let parts = [&self.check].into_iter().chain(self.details().into_iter().take(5).flatten());
@@ -243,6 +254,7 @@ impl fmt::Display for Signature {
     }
 }
 
+/// Whether `text` equals `pattern`, in which each [`ANY`] stands for any text.
 fn matches(pattern: &str, text: &str) -> bool {
     let Some((start, rest)) = pattern.split_once(ANY) else { return pattern == text };
     let (middle, end) = rest.rsplit_once(ANY).unwrap_or(("", rest));
@@ -254,7 +266,8 @@ fn matches(pattern: &str, text: &str) -> bool {
         .is_some()
 }
 
-/// A message with `#` for each number, address, time or list of those, which differ between runs.
+/// Replaces each number, address, timestamp or list of them in `text` with `#`, because they differ
+/// between runs. For example, `page 17 is lost` becomes `page # is lost`.
 pub(crate) fn without_numbers(text: &str) -> String {
     const WITHIN_NUMBERS: [char; 7] = ['.', ',', ':', '-', '/', '+', ' '];
     let mut plain = String::new();
@@ -287,7 +300,7 @@ pub(crate) fn without_numbers(text: &str) -> String {
 
 #[cfg(test)]
 impl Signature {
-    /// From fields in TOML, such as `check = 'crash', message = 'x'`.
+    /// For tests: parses a signature from TOML fields, such as `check = 'crash', message = 'x'`.
     pub(crate) fn example(fields: &str) -> Signature {
         format!("{{ {fields} }}").parse::<toml::Value>().unwrap().try_into().unwrap()
     }

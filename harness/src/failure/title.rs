@@ -1,5 +1,5 @@
-//! The title of a failure: what happened, on which node, and under which fault. It claims no cause.
-//! Pure.
+//! Builds the title of a failure: what happened, on which node, and under which fault. A title
+//! claims no cause. Pure.
 
 use std::collections::BTreeSet;
 
@@ -12,10 +12,11 @@ use crate::failure::{
     STALE_READ, START, TERMS, VANISHED_WRITE,
 };
 
-/// Most characters of the system's own words.
+/// Maximum number of characters that a title quotes from a message of the system under test.
 const QUOTE_MAX: usize = 90;
 
-/// Such as `Stale read on n2 during a partition`.
+/// The title of `failure`, such as `Stale read on n2 during a partition`. `faults` are all faults
+/// of its run.
 pub(crate) fn of(failure: &Failure, faults: &[FaultRecord]) -> String {
     let node = |preposition: &str| {
         failure.node.map(|node| format!(" {preposition} {node}")).unwrap_or_default()
@@ -44,11 +45,13 @@ pub(crate) fn of(failure: &Failure, faults: &[FaultRecord]) -> String {
         .flatten()
         .find(|text| !text.is_empty() && *text != crate::failure::ANY);
     let quote = quote.map(|text| format!(": {}", words::shorten(text, QUOTE_MAX)));
-    format!("{what} {}{}", occasion(failure, faults), quote.unwrap_or_default())
+    format!("{what} {}{}", fault_phrase(failure, faults), quote.unwrap_or_default())
 }
 
-/// Names a fault only if the run had no other kind, or if the fault was active at a stale read.
-fn occasion(failure: &Failure, faults: &[FaultRecord]) -> String {
+/// The part of a title that describes the faults, such as `during a partition`. To avoid blaming
+/// the wrong fault, a kind is named only if the run had no other kind, or if only that kind was
+/// active during a stale read.
+fn fault_phrase(failure: &Failure, faults: &[FaultRecord]) -> String {
     let begun = || faults.iter().filter(|fault| fault.installed_time.is_some());
     let kinds = BTreeSet::from_iter(begun().map(|fault| fault.kind.as_str()));
     let stale = failure.wrong_operation().filter(|_| failure.signature.is_stale_read());

@@ -13,6 +13,7 @@ pub(crate) struct Trigger {
     /// Settings of the failed runs that may or may not be necessary, because every experiment with
     /// another value was inconclusive.
     pub(crate) untested: BTreeSet<String>,
-    /// All crashes and failed recoveries that occurred in experiments with exactly the necessary faults.
+    /// All crashes and failed recoveries that occurred in experiments with exactly the necessary
+    /// faults.
     pub(crate) symptoms: BTreeSet<Signature>,
 }

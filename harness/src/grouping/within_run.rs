@@ -1,5 +1,5 @@
-//! Divides the failures of a run into those that probably have one cause. A group gets one page, and
-//! `accept` makes one entry of it.
+//! Groups the failures of one run that probably have the same cause. Each group gets one report
+//! page, and `accept` writes one entry for it.
 
 use std::path::Path;
 
@@ -8,29 +8,31 @@ use crate::failure::{CRASH, Failure, RECOVERY, REPLICAS, Signature};
 use crate::run::detection;
 use crate::run::detection::evidence;
 
-/// Anomalies, each before its possible consequences. A refused write that takes effect can make replicas
-/// differ, for example, and then a watch seems to miss changes.
-const CAUSES: [&str; 7] =
+/// Anomalies in causal order: each may cause those after it. For example, a refused write that
+/// takes effect can make replicas differ, and then a watch seems to miss changes.
+const CAUSAL_ORDER: [&str; 7] =
     ["failed-write", "bookmarkable", "unique", "ordered", "filter", "reliable", "resumable"];
 
-/// Failures of one run, the most telling first.
+/// Failures of one run that probably have the same cause.
 #[derive(Debug, Clone)]
 pub(crate) struct FailureGroup {
+    /// The primary failure: the one that says most about the cause, and gives the group its title.
     pub(crate) lead: Failure,
     pub(crate) others: Vec<Failure>,
 }
 
-/// All wrong data is one group, and so is each crash with its exit and the lines between them.
-/// A failed recovery goes with the first exit. Every other failure stands alone.
+/// Groups the failures of one run by their probable cause: all wrong data forms one group, and so
+/// does each crash with the node's exit and the log lines in between. A failed recovery joins the
+/// first exit. Every other failure is a group of its own.
 pub(crate) fn group_failures(mut failures: Vec<Failure>) -> Vec<FailureGroup> {
     failures.sort_by_key(|failure| rank(&failure.signature));
     let mut groups: Vec<FailureGroup> = Vec::new();
     let exits = Vec::from_iter(failures.iter().filter(|it| it.signature.ended.is_some()).cloned());
     for failure in failures {
         let takes = |group: &&mut FailureGroup| {
-            group.takes(&failure.signature)
+            group.shares_cause_with(&failure.signature)
                 || group.has_exit_after(&failure)
-                || is_last_word(&failure, &group.lead, &exits)
+                || is_logged_after_crash(&failure, &group.lead, &exits)
         };
         match groups.iter_mut().find(takes) {
             Some(group) => group.others.push(failure),
@@ -40,7 +42,7 @@ pub(crate) fn group_failures(mut failures: Vec<Failure>) -> Vec<FailureGroup> {
     groups
 }
 
-/// The groups of a recorded run that are not accepted.
+/// Groups the failures of the run in the folder `run` that no accepted entry suppresses.
 fn unaccepted_groups(run: &Path, accepted: &Accepted) -> anyhow::Result<Vec<FailureGroup>> {
     let evidence = evidence::of_run(run)?;
     let mut failures = detection::read(run);
@@ -48,8 +50,8 @@ fn unaccepted_groups(run: &Path, accepted: &Accepted) -> anyhow::Result<Vec<Fail
     Ok(group_failures(failures))
 }
 
-/// The group that a command about a recorded run is about: its first, and an accepted group only if it
-/// has no other.
+/// The group of failures on which commands such as `shrink` and `why` work, for the run in the
+/// folder `run`: the first group that is not accepted, or else the first accepted group.
 pub(crate) fn first_group(run: &Path, accepted: &Accepted) -> anyhow::Result<Option<FailureGroup>> {
     Ok(unaccepted_groups(run, accepted)?
         .into_iter()
@@ -57,21 +59,22 @@ pub(crate) fn first_group(run: &Path, accepted: &Accepted) -> anyhow::Result<Opt
         .next())
 }
 
+/// The sort key that puts likely causes before their consequences.
 fn rank(signature: &Signature) -> usize {
-    let cause = CAUSES.iter().position(|cause| signature.anomaly.as_deref() == Some(cause));
+    let cause = CAUSAL_ORDER.iter().position(|cause| signature.anomaly.as_deref() == Some(cause));
     let later = match signature.check.as_str() {
         REPLICAS => 2,
         _ if signature.is_stale_read() => 3,
-        _ if signature.is_of_data() => usize::from(signature.is_whole_check()),
+        _ if signature.is_wrong_data() => usize::from(signature.is_whole_check()),
         CRASH => 4 + usize::from(signature.ended.is_some()),
         RECOVERY => 6,
         _ => 7,
     };
-    cause.unwrap_or(CAUSES.len() + later)
+    cause.unwrap_or(CAUSAL_ORDER.len() + later)
 }
 
-/// Whether a log line has the message of a crash with further fields, as Go's structured loggers write it
-/// before they panic.
+/// Whether the logged `line` is the message of `crash` followed by further fields, as Go's
+/// structured loggers write it just before they panic.
 fn announces(line: &Signature, crash: &Signature) -> bool {
     let fields = || line.message.as_ref()?.strip_prefix(crash.message.as_ref()?);
     line.location.is_none()
@@ -79,8 +82,9 @@ fn announces(line: &Signature, crash: &Signature) -> bool {
         && fields().is_some_and(|fields| fields.starts_with([';', ':']))
 }
 
-/// Whether a node has logged this plain line after the report of a crash that ended the node.
-fn is_last_word(line: &Failure, crash: &Failure, exits: &[Failure]) -> bool {
+/// Whether `line` is a plain error line that a node logged after reporting `crash`, and the node
+/// then exited from that crash.
+fn is_logged_after_crash(line: &Failure, crash: &Failure, exits: &[Failure]) -> bool {
     let is_its_exit = |exit: &Failure| {
         exit.node == crash.node
             && crash.signature == Signature { ended: None, ..exit.signature.clone() }
@@ -102,7 +106,8 @@ impl FailureGroup {
             .collect()
     }
 
-    /// Whether its node has ended with the signal of this child process, as a shell does.
+    /// Whether `child` is the crash of a child process, and the group has an exit of the same node
+    /// with the same signal. A wrapper shell exits like that when its child dies.
     fn has_exit_after(&self, child: &Failure) -> bool {
         let is_its_exit = |exit: &Failure| {
             exit.node == child.node
@@ -114,7 +119,8 @@ impl FailureGroup {
             && [&self.lead].into_iter().chain(&self.others).any(is_its_exit)
     }
 
-    fn takes(&self, other: &Signature) -> bool {
+    /// Whether a failure with the signature `other` probably has the same cause as this group.
+    fn shares_cause_with(&self, other: &Signature) -> bool {
         let lead = &self.lead.signature;
         match other.check.as_str() {
             CRASH => {
@@ -126,7 +132,7 @@ impl FailureGroup {
                 lead.check == RECOVERY
                     || self.signatures().iter().any(|own| own.check == CRASH && own.ended.is_some())
             }
-            _ => lead.is_of_data() && other.is_of_data(),
+            _ => lead.is_wrong_data() && other.is_wrong_data(),
         }
     }
 }

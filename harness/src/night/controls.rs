@@ -76,7 +76,7 @@ impl Controls {
             0 => FOLDER.to_owned(),
             earlier => format!("{FOLDER}-{earlier}"),
         };
-        for mut control in controls::make(runs, &specs, &root.join(folder))?
+        for mut control in controls::execute(runs, &specs, &root.join(folder))?
             .into_iter()
             .filter(|_| !runs.is_stopped())
         {

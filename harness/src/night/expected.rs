@@ -54,7 +54,7 @@ impl EntryReport {
     pub(crate) fn new(entry: &Entry, mismatch: Option<String>) -> EntryReport {
         let remark = mismatch
             .map(|reason| format!("it does not apply: {reason}"))
-            .or_else(|| entry.too_wide());
+            .or_else(|| entry.too_wide_warning());
         EntryReport {
             label: entry.label(),
             runs: 0,

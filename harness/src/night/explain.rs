@@ -15,10 +15,10 @@ use crate::executor::file_tree::remove_folder;
 use crate::executor::pool::cores;
 use crate::explain::kept_test::KeptTest;
 use crate::explain::oracle::Oracle;
-use crate::explain::seeds::{Seeds, is_measured};
-use crate::explain::shrink::{self, Goal, ShrinkSpec};
+use crate::explain::seeds::{SeedSweep, is_measured};
+use crate::explain::shrink::{self, ShrinkSpec, ShrinkTarget};
 use crate::explain::why::{self, WhySpec};
-use crate::explain::{Progress, trace};
+use crate::explain::{Verbosity, trace};
 use crate::failure::FaultEffects;
 
 /// One kind of work on all findings.
@@ -94,8 +94,8 @@ impl Explainer<'_> {
         let mut spec = ShrinkSpec { budget, tries: 2, ..ShrinkSpec::new(&run) };
         spec.rerun.jobs = self.jobs;
         let needs = finding.needs.clone().unwrap_or_default();
-        let goal = Goal {
-            failures: vec![finding.lead.anywhere()],
+        let goal = ShrinkTarget {
+            failures: vec![finding.lead.in_any_workload()],
             accepted: self.accepted.clone(),
             needs,
         };
@@ -117,10 +117,10 @@ impl Explainer<'_> {
         let mut spec = KeptTest::of_run(&run, &[])?.spec(None)?;
         spec.seed = spec.seed.map(|seed| seed.wrapping_add(1 + u64::from(rate.runs)));
         let folder = run.join("seeds");
-        let seeds = Seeds {
+        let seeds = SeedSweep {
             spec,
             oracle: &Oracle {
-                wanted: vec![finding.lead.anywhere()],
+                wanted: vec![finding.lead.in_any_workload()],
                 accepted: self.accepted.clone(),
                 faults: FaultEffects::Required,
             },
@@ -139,7 +139,7 @@ impl Explainer<'_> {
         let budget = time.mul_f64(BISECTING);
         let mut spec = WhySpec { budget, futures: 2, ..WhySpec::new(self.run_of(finding)) };
         spec.rerun.jobs = self.jobs;
-        why::why(self.runs, &spec, Progress::Silent).map(drop)
+        why::why(self.runs, &spec, Verbosity::Silent).map(drop)
     }
 }
 

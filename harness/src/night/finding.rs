@@ -291,7 +291,9 @@ impl Finding {
     /// Makes the run in this folder its smallest run, if that has its failure.
     pub(crate) fn set_smallest(&mut self, root: &Path, folder: &Path, stage: Stage) {
         let below = folder.canonicalize().ok().and_then(|folder| relative(root, &folder));
-        if let Some((below, failure)) = below.zip(detection::find(folder, &self.lead.anywhere())) {
+        if let Some((below, failure)) =
+            below.zip(detection::find(folder, &self.lead.in_any_workload()))
+        {
             self.shrunk = Some(Box::new(Finding::shown_by(root, &below, &failure)));
             self.stage = stage;
             self.rate = None;
@@ -498,7 +500,7 @@ impl Finding {
         let has_same_subject = self.subjects().any(|own| other.subjects().any(|it| it == own));
         has_same_failure
             && self.has_system_of(other)
-            && (!self.lead.is_of_data()
+            && (!self.lead.is_wrong_data()
                 || has_same_trigger && (has_same_subject || !self.lead.is_whole_check()))
     }
 

@@ -48,7 +48,7 @@ fn share_a_page(known: &Finding, new: &Finding) -> bool {
         {
             true
         }
-        Some(_) if !known.lead.is_of_data() => {
+        Some(_) if !known.lead.is_wrong_data() => {
             is_same && (known.explains(new) || new.explains(known))
         }
         Some((own, other)) => {

@@ -130,11 +130,10 @@ impl Judge {
         let subjects = Vec::from_iter(finding.subjects().filter(is_asked));
         // A lost write hides a stale read, for example.
         let may_be_hidden = |name: &str| {
-            finding.lead.is_of_data()
-                && self
-                    .findings
-                    .counting()
-                    .any(|other| other.lead.is_of_data() && other.subjects().any(|it| it == name))
+            finding.lead.is_wrong_data()
+                && self.findings.counting().any(|other| {
+                    other.lead.is_wrong_data() && other.subjects().any(|it| it == name)
+                })
         };
         // A case has its faults, but a search draws them.
         let has_trigger = |account: &Account| {

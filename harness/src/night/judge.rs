@@ -156,10 +156,11 @@ impl Judge {
                 let has_wrong_data = finding
                     .occurrences
                     .iter()
-                    .any(|seen| seen.run.failures.iter().any(Signature::is_of_data));
-                let others = found.extract_if(.., |new| has_wrong_data || !new.lead.is_of_data());
+                    .any(|seen| seen.run.failures.iter().any(Signature::is_wrong_data));
+                let others =
+                    found.extract_if(.., |new| has_wrong_data || !new.lead.is_wrong_data());
                 for new in others.filter(|new| new.lead.allows_experiments()) {
-                    let name = format!("{} in an experiment", new.lead.anywhere());
+                    let name = format!("{} in an experiment", new.lead.in_any_workload());
                     finding.also.entry(name).or_insert_with(|| folder.to_owned());
                     finding.is_written = false;
                 }
@@ -300,7 +301,7 @@ impl Judge {
             for (run, part) in
                 finding.runs().into_iter().flat_map(|run| parts.iter().map(move |part| (run, part)))
             {
-                part.take_over(run, night)?;
+                part.import_run(run, night)?;
             }
             let run = finding.smallest().folder.as_ref().map(|run| night.join(run));
             if let Some(run) = run.filter(|run| {

@@ -99,7 +99,7 @@ impl Occurrences {
         let mut all = BTreeMap::new();
         for seen in self.0.iter().rev() {
             let others =
-                seen.own.iter().map(Signature::anywhere).filter(|other| !other.names(lead));
+                seen.own.iter().map(Signature::in_any_workload).filter(|other| !other.names(lead));
             all.extend(others.filter_map(|other| Some((other.to_string(), seen.folder.clone()?))));
         }
         all

@@ -15,7 +15,7 @@ use crate::executor::folder::RUNS;
 use crate::executor::jobs::{EndedJob, Job, ends_by};
 use crate::executor::pool::through_scenario;
 use crate::executor::run_record::relative;
-use crate::explain::isolate::{Baseline, Isolation, Wanted, in_real_world};
+use crate::explain::isolate::{ExperimentSpace, Isolation, NextExperiment, in_real_world};
 use crate::failure::{RECOVERY, START, Trigger};
 use crate::run::RunSpec;
 use crate::run::detection;
@@ -44,7 +44,7 @@ struct Case {
 struct Task {
     id: Id,
     /// None for a run in the real world.
-    experiment: Option<Wanted>,
+    experiment: Option<NextExperiment>,
 }
 
 struct Due {
@@ -58,7 +58,7 @@ pub(crate) struct Triage {
     /// The folder of the night.
     root: PathBuf,
     /// The values to which experiments may change the runs of each system.
-    baselines: BTreeMap<&'static str, Baseline>,
+    baselines: BTreeMap<&'static str, ExperimentSpace>,
     /// Tells the user about new findings and their triggers.
     pub(super) announce: fn(&str),
     cases: Vec<Case>,
@@ -69,7 +69,7 @@ pub(crate) struct Triage {
 impl Triage {
     pub(crate) fn new(
         root: PathBuf,
-        baselines: BTreeMap<&'static str, Baseline>,
+        baselines: BTreeMap<&'static str, ExperimentSpace>,
         announce: fn(&str),
     ) -> Triage {
         Triage { root, baselines, announce, cases: Vec::new(), running: BTreeMap::new() }
@@ -194,7 +194,7 @@ impl Triage {
                 continue;
             }
             let run = self.root.join(finding.smallest().folder.as_deref().unwrap_or_default());
-            let failure = detection::find(&run, &finding.lead.anywhere());
+            let failure = detection::find(&run, &finding.lead.in_any_workload());
             let baseline = finding.system().and_then(|system| self.baselines.get(system));
             match failure.and_then(|failure| Isolation::new(&run, &failure, baseline?).ok()) {
                 Some(specimen) => {

@@ -49,7 +49,7 @@ impl Untested {
         spec: &RunSpec,
         system: &Adapter,
     ) -> bool {
-        let lack = machine.lack_for_run(spec, system);
+        let lack = machine.missing_for_run(spec, system);
         lack.map(|lack| self.lacks.insert(format!("{}-runs", spec.world), lack)).is_none()
     }
 
@@ -61,7 +61,7 @@ impl Untested {
         kind: &FaultKind,
     ) -> bool {
         machine
-            .lack_for_fault(spec, kind)
+            .missing_for_fault(spec, kind)
             .map(|lack| self.lacks.insert(kind.name.to_owned(), lack))
             .is_none()
     }

@@ -1,4 +1,5 @@
-//! Markdown: `summary.md` of a suite or a search for the page of a CI job, and the text of a finding.
+//! Markdown: `summary.md` of a suite or a search for the page of a CI job, and the text of a
+//! finding.
 
 use std::fs::File;
 use std::io::Write;
@@ -9,10 +10,11 @@ use report::{files, words};
 
 use crate::executor::folder::SUMMARY;
 
-/// GitHub Actions shows the file that this variable names on the job's page.
-const JOB_PAGE: &str = "GITHUB_STEP_SUMMARY";
-/// GitHub drops a summary of more than 1 MiB, so lists and texts have limits.
+/// The environment variable that names the file which GitHub Actions shows on the page of a job.
+const JOB_SUMMARY_VARIABLE: &str = "GITHUB_STEP_SUMMARY";
+/// Maximum number of rows of a table or list. GitHub drops a summary of more than 1 MiB.
 const ITEMS_MAX: usize = 40;
+/// Maximum number of characters of one escaped text.
 const CHARACTERS_MAX: usize = 600;
 
 /// A Markdown document. All texts are escaped, because they can come from the system under test.
@@ -31,18 +33,19 @@ impl JobSummary {
         self.0 += &format!("### {}\n\n", escaped(text));
     }
 
-    /// Adds lines in a font of fixed width. They must follow a paragraph or a heading.
+    /// Adds `text` as an indented code block, which must follow a paragraph or a heading.
     pub(crate) fn code(&mut self, text: &str) {
         self.0 += &block(&output::printable(text.trim_end()));
     }
 
-    /// Adds a table. Its cells are Markdown already; see [`escaped`].
+    /// Adds a table. The caller must have converted the cells to Markdown, for example with
+    /// [`escaped`].
     pub(crate) fn table<const N: usize>(&mut self, head: [&str; N], rows: &[[String; N]]) {
         self.0 += &format!("| {} |\n|{}\n", head.join(" | "), "---|".repeat(N));
         self.lines(rows.iter().map(|row| format!("| {} |\n", row.join(" | "))));
     }
 
-    /// Adds a section, unless there are no lines.
+    /// Adds a heading and a bullet list of `lines`. Adds nothing if `lines` is empty.
     pub(crate) fn list(&mut self, heading: &str, lines: &[impl AsRef<str>]) {
         if !lines.is_empty() {
             self.0 += &format!("### {heading} ({})\n\n", lines.len());
@@ -63,27 +66,34 @@ impl JobSummary {
         &self.0
     }
 
-    /// Writes the file into this folder, and appends it to the job's page if there is one.
+    /// Writes the document to `summary.md` in `folder`. Under GitHub Actions, also appends it to
+    /// the page of the job.
     pub(crate) fn publish(&self, folder: &Path) -> Result<(), files::WriteError> {
         let bytes = self.text().as_bytes();
-        if let Some(path) = std::env::var_os(JOB_PAGE).filter(|path| !path.is_empty()) {
+        if let Some(path) = std::env::var_os(JOB_SUMMARY_VARIABLE).filter(|path| !path.is_empty()) {
             let page = File::options().append(true).create(true).open(&path);
             // The exit code must stay that of the verdict.
             if let Err(error) = page.and_then(|mut page| page.write_all(bytes)) {
-                output::note(&format!("warning: write {} ({JOB_PAGE}): {error}", path.display()));
+                output::note(&format!(
+                    "warning: write {} ({JOB_SUMMARY_VARIABLE}): {error}",
+                    path.display()
+                ));
             }
         }
         files::write_atomically(&folder.join(SUMMARY), bytes)
     }
 }
 
-/// Unlike a fenced block, an indented one cannot be closed by its content.
+/// Formats `text` as an indented code block. Unlike a fenced block, an indented one cannot be
+/// closed by its content.
 fn block(text: &str) -> String {
     format!("    {}\n\n", text.replace(['\r', '\n'], "\n    "))
 }
 
-/// The text as one line without markup. GitHub makes a link of a bare address, backslashes included, so
-/// an address becomes an autolink, in which nothing has a meaning.
+/// Converts `text` to one line of Markdown in which no character acts as markup.
+///
+/// URLs become autolinks (`<https://...>`) instead of being escaped, because GitHub would include
+/// the backslashes in the link.
 pub(crate) fn escaped(text: &str) -> String {
     let text = words::shorten(text.trim(), CHARACTERS_MAX);
     let mut rest = &text[..];

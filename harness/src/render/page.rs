@@ -1,4 +1,4 @@
-//! The frame and the common parts of the pages about many runs.
+//! The HTML frame and the helpers that the pages about many runs share.
 
 use maud::{Markup, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -6,11 +6,11 @@ use report::html::document;
 use workloads::checker::Verdict;
 
 const OWN_STYLE: &str = include_str!("page.css");
-/// Characters that are escaped in a path.
+/// The characters that are percent-encoded in the path of a URL.
 const IN_PATH: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.').remove(b'+');
 
-/// A page without scripts.
+/// A complete HTML document with `body`, `footer` and the shared style sheet, without scripts.
 pub(crate) fn page(title: &str, body: Markup, footer: &str) -> String {
     let body = html! {
         main { (body) }
@@ -28,12 +28,12 @@ pub(crate) fn sign(verdict: Verdict) -> &'static str {
     }
 }
 
-/// Link to the report of a run in this folder.
+/// The relative URL of the report of the run in `folder`.
 pub(crate) fn report_link(folder: &str) -> String {
     format!("./{folder}/report.html")
 }
 
-/// Escapes a relative path for an address.
+/// Percent-encodes a relative path for use in a URL.
 pub(crate) fn encode_path(text: &str) -> String {
     utf8_percent_encode(text, IN_PATH).to_string()
 }

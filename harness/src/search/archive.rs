@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use super::GROUP;
 use super::page::FUNCTIONS;
 use super::state::{self, FINDINGS, SKIPPED, State};
-use crate::executor::archive::{ExportedNight, Pruned, Retention};
+use crate::executor::archive::{ExportedCampaign, Pruned, Retention};
 use crate::executor::file_tree::{copy_file, entries};
 use crate::executor::folder::{CampaignFolder, CampaignFolders, INDEX};
 use crate::night::bug_report;
@@ -86,23 +86,23 @@ pub(crate) fn prune(nights: &CampaignFolders, retention: &Retention) -> anyhow::
 pub(crate) fn export(
     folder: &CampaignFolders,
     site: &CampaignFolders,
-) -> anyhow::Result<Vec<ExportedNight>> {
+) -> anyhow::Result<Vec<ExportedCampaign>> {
     let mut nights = Vec::new();
     for StoredSearch { night, state } in searches(folder.all()) {
         let search = night.path.clone();
         let mut files = plans(&search)?;
 
-        bug_report::export(&search, &site.night(night.name()).path)?;
+        bug_report::export(&search, &site.campaign(night.name()).path)?;
         files.retain(|file| is_own(&night, file.strip_prefix(&search).unwrap_or(file)));
         files.extend([INDEX, FINDINGS, FUNCTIONS].map(|file| search.join(file)));
         for file in files.iter().filter(|file| file.exists()) {
-            copy_file(file, &search, &site.night(night.name()).path)?;
+            copy_file(file, &search, &site.campaign(night.name()).path)?;
         }
         let runs = state.judge.findings.shown_runs();
         let conclusion = state.conclusion();
         let kept = find_runs(&search);
         let kept = kept.iter().filter_map(|run| run.strip_prefix(&search).ok()?.to_str());
-        nights.push(ExportedNight {
+        nights.push(ExportedCampaign {
             name: night.name().to_owned(),
             age: night.age(),
             exit: conclusion.tally().exit(),

@@ -17,7 +17,7 @@ use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::RUNS;
 use crate::executor::jobs::{EndedJob, Job, JobLimits, execute};
 use crate::executor::pool::through_scenario;
-use crate::explain::confirmation::{Confirmation, Source};
+use crate::explain::confirmation::{Confirmation, RunOrigin};
 use crate::explain::oracle::{Oracle, OracleAnswer};
 use crate::explain::seeds::ask_about_steps;
 use crate::run::prepare::subject::Subject;
@@ -110,7 +110,7 @@ pub(crate) fn confirm(runs: &ChildRuns, question: &Question<'_>) -> anyhow::Resu
 
 impl Confirmer<'_> {
     fn next(&mut self) -> Option<Job> {
-        if self.result.account.start()? == Source::Scenario {
+        if self.result.account.start()? == RunOrigin::Scenario {
             let seed = self.next_seed;
             self.next_seed = seed.wrapping_add(1);
             let name = format!("scenario-{seed}");
@@ -141,12 +141,12 @@ impl Confirmer<'_> {
     fn add(&mut self, EndedJob { run, record, evidence, .. }: &EndedJob) {
         let Question { oracle, finding, spec, .. } = self.question;
         let started = self.search.ended(&record.case);
-        let source = if started.is_some() { Source::Search } else { Source::Scenario };
+        let source = if started.is_some() { RunOrigin::Search } else { RunOrigin::Scenario };
         let known =
             finding.needs.as_ref().or(finding.had.as_ref()).map(|needs| needs.faults.clone());
         let needed = known.unwrap_or_else(|| spec.steps.iter().filter_map(Step::class).collect());
         let answer = match oracle.ask(evidence) {
-            _ if source == Source::Scenario => ask_about_steps(oracle, run, &finding.idle_steps),
+            _ if source == RunOrigin::Scenario => ask_about_steps(oracle, run, &finding.idle_steps),
             OracleAnswer::Passed if !evidence.conditions.had.meet_faults(&needed) => {
                 OracleAnswer::NotReached("it lacked a fault that the finding had".to_owned())
             }
@@ -175,7 +175,7 @@ impl Confirmer<'_> {
                 self.corpus.survey.is_complete && self.corpus.sites.have_all_been_tried();
             self.result.account.has_untried_points &= !has_tried_all;
         }
-        let kind = if source == Source::Search { "search" } else { "scenario" };
+        let kind = if source == RunOrigin::Search { "search" } else { "scenario" };
         output::note(&format!("{kind}, seed {}: {answer}", record.seed));
         let account = &mut self.result.account;
         let is_first = answer == OracleAnswer::Same && !account.is_seen

@@ -11,7 +11,7 @@ use super::{page, summary};
 use crate::acceptance::Accepted;
 use crate::executor::file_tree::copy_file;
 use crate::executor::folder::CampaignFolders;
-use crate::executor::shards::{Merged, MergedNight, Part};
+use crate::executor::shards::{Merged, MergedCampaign, Part};
 use crate::night::expected::EntryReport;
 
 /// Writes the state and the pages of `night`, with the runs of its findings.
@@ -21,7 +21,7 @@ pub(crate) fn merge(
     accepted: &Accepted,
     folder: &CampaignFolders,
     night: &Path,
-) -> anyhow::Result<MergedNight> {
+) -> anyhow::Result<MergedCampaign> {
     let mut whole: Option<State> = None;
     for part in parts {
         let mut state = match State::read_file(&part.folder) {
@@ -67,5 +67,5 @@ pub(crate) fn merge(
 
     compare(&mut whole, night, folder);
     let (tally, text) = summary::publish(&mut whole, night)?;
-    Ok(MergedNight { merged, tally, headline: None, text })
+    Ok(MergedCampaign { merged, tally, headline: None, text })
 }

@@ -75,7 +75,8 @@ pub(super) fn fit_to(machine: &Machine, plan: &mut Plan, untested: &mut Untested
         .map(|world| spec(plan, &trial(plan, plan.space.workloads[0], world)));
     let system = plan.space.description.clone();
     for (tried, other) in [(&sealed, World::Real), (&real, World::Sealed)] {
-        if let Some(lack) = machine.lack_for_run(tried, &system).filter(|_| plan.world.is_none()) {
+        if let Some(lack) = machine.missing_for_run(tried, &system).filter(|_| plan.world.is_none())
+        {
             output::note(&format!(
                 "warning: no run is {}: {}\nhint: {}",
                 tried.world, lack.reason, lack.remedy
@@ -93,7 +94,7 @@ pub(super) fn fit_to(machine: &Machine, plan: &mut Plan, untested: &mut Untested
     let kinds = plan.space.faults(World::Real).into_iter().flat_map(fault_kind);
     let lacking = kinds.filter(|kind| match plan.world {
         Some(World::Real) => !untested.check_fault(machine, &real, kind),
-        _ => machine.lack_for_fault(&real, kind).is_some(),
+        _ => machine.missing_for_fault(&real, kind).is_some(),
     });
     plan.space.only_sealed = lacking.map(|kind| kind.name).collect();
     true

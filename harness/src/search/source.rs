@@ -344,13 +344,16 @@ impl<'a> Hunt<'a> {
         let state = &mut self.state;
         let mut seen = behaviour(folder, &read);
         seen.extend(
-            evidence.failures.iter().map(|failure| format!("violation {}", failure.anywhere())),
+            evidence
+                .failures
+                .iter()
+                .map(|failure| format!("violation {}", failure.in_any_workload())),
         );
         let assertions = Assertions::read(folder);
         let reached = assertions.iter().filter(|assertion| assertion.is_reached() == Some(true));
         seen.extend(reached.map(|assertion| format!("{REACHED}{}", assertion.name())));
         let observed = sealed_world::observed(folder).ok();
-        let has_failed_node = evidence.failures.iter().any(|failure| !failure.is_of_data());
+        let has_failed_node = evidence.failures.iter().any(|failure| !failure.is_wrong_data());
         let further = state.corpus.learn_faults(
             started,
             &read,

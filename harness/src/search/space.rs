@@ -13,7 +13,7 @@ use systems::{Adapter, OwnFault, Settings};
 use super::scope::Scope;
 use super::trial::INTERVAL_MIN;
 use crate::acceptance::LeftOut;
-use crate::explain::isolate::Baseline;
+use crate::explain::isolate::ExperimentSpace;
 use crate::failure::FaultsAndSettings;
 use crate::night::trial::GeneratedCase;
 use crate::run::prepare::fit::{missing_fault, without_operations};
@@ -157,7 +157,7 @@ impl Space {
         run: &RunSpec,
         kinds: &[&str],
     ) -> Result<Space, BadUsage> {
-        let settings = Baseline::new(&subject.description).settings_of(run);
+        let settings = ExperimentSpace::new(&subject.description).settings_of(run);
         let settings =
             Vec::from_iter(settings.iter().map(|(name, value)| format!("{name}={value}")))
                 .join(",");
@@ -236,7 +236,7 @@ impl Space {
     pub(super) fn faults_of_run(&self, spec: &RunSpec) -> Vec<&'static str> {
         let mut kinds = self.faults(spec.world);
         kinds.retain(|kind| spec.is_sealed() || !self.only_sealed.contains(kind));
-        let settings = Baseline::new(&self.description)
+        let settings = ExperimentSpace::new(&self.description)
             .settings_of(spec)
             .into_iter()
             .map(|(name, value)| format!("{name}={value}"));
@@ -274,8 +274,8 @@ impl Space {
     }
 
     /// The values and faults to which experiments may change a run.
-    pub(super) fn baseline(&self) -> Baseline {
-        let mut baseline = Baseline::new(&self.description);
+    pub(super) fn baseline(&self) -> ExperimentSpace {
+        let mut baseline = ExperimentSpace::new(&self.description);
         baseline.restrict_faults(&self.faults(World::Real));
         for (name, values) in &self.options {
             let values: Vec<&str> = values.iter().map(String::as_str).collect();
@@ -294,7 +294,7 @@ impl Space {
 
     /// The settings that have one value in all runs, by their names.
     pub(super) fn constant_settings(&self) -> BTreeMap<String, String> {
-        let mut constant = Baseline::new(&self.description)
+        let mut constant = ExperimentSpace::new(&self.description)
             .settings_of(&applied(RunSpec::default(), &self.accepted));
         let drawn = self
             .settings

@@ -160,7 +160,7 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
     };
     let origin = state.origin.as_ref().map(|origin| match &spec.continued {
         Some(_) => folder.with_file_name(&origin.name),
-        None => earlier.night(&origin.name).path,
+        None => earlier.campaign(&origin.name).path,
     });
     let is_shard = shard.is_some();
     let hunt = Hunt::new(&folder, state, plan, &accepted, shard, budget);

@@ -96,7 +96,7 @@ impl Seen {
 
     fn key(&self) -> String {
         let prefix = if self.is_tolerated { "accepted " } else { "" };
-        format!("{prefix}{}", self.signature.anywhere())
+        format!("{prefix}{}", self.signature.in_any_workload())
     }
 }
 

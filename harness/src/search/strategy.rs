@@ -16,7 +16,7 @@ use super::places::{Occupancy, Usage};
 use super::plan::Plan;
 use super::switches::{Kind, Switches};
 use crate::executor::jobs::{Job, OVERHEAD};
-use crate::executor::seeds::SEEDS;
+use crate::executor::seeds::SEED_LIMIT;
 use crate::night::finding::Finding;
 use crate::night::findings::{Findings, Repetition};
 use crate::night::trial::GeneratedCase;
@@ -161,13 +161,13 @@ impl Search {
         }
         .run(&mut rng);
         corpus.count(&started);
-        Some(self.start(corpus, started, rng.random_range(0..SEEDS)))
+        Some(self.start(corpus, started, rng.random_range(0..SEED_LIMIT)))
     }
 
     /// The next run in this world.
     pub(super) fn next(&mut self, corpus: &mut Corpus, world: World, time_left: Duration) -> Job {
         let rng = &mut self.next_stream(corpus);
-        let seed = rng.random_range(0..SEEDS);
+        let seed = rng.random_range(0..SEED_LIMIT);
         let space = &self.plan.space;
         let fits = |trial: &GeneratedCase| {
             trial.is_in(world) && space.allows(trial) && space.allows_time_limit(trial)

@@ -13,11 +13,11 @@ use crate::executor::child_runs::ChildRuns;
 use crate::executor::file_tree::remove_folder;
 use crate::executor::jobs::ends_by;
 use crate::executor::pool::{Pool, Request};
-use crate::explain::isolate::{Baseline, Isolation};
+use crate::explain::isolate::{ExperimentSpace, Isolation};
 use crate::explain::kept_test::{self, KeptTest};
 use crate::explain::oracle::Oracle;
 use crate::explain::rerun;
-use crate::explain::seeds::{Seeds, is_measured};
+use crate::explain::seeds::{SeedSweep, is_measured};
 use crate::failure::{Evidence, FaultEffects, RunConditions, Signature};
 use crate::grouping::{self, FailureGroup};
 use crate::run::detection::evidence;
@@ -149,7 +149,9 @@ fn lines(entry: &Entry, needs: Option<String>) -> String {
     text += &format!("in runs     that had {}\n", entry.needs())
         .replace("that had no fault", "with any faults");
     text.extend(
-        entry.too_wide().map(|sentence| format!("warning     {}\n", output::one_line(&sentence))),
+        entry
+            .too_wide_warning()
+            .map(|sentence| format!("warning     {}\n", output::one_line(&sentence))),
     );
     text.extend(
         entry.not_tested().map(|sentence| format!("searches    {}\n", output::one_line(&sentence))),
@@ -174,7 +176,7 @@ impl Lab<'_> {
         }
         output::note("running the scenario until it fails");
         let oracle = Oracle::new(given.finding.failures.clone(), FaultEffects::Required);
-        let seeds = Seeds {
+        let seeds = SeedSweep {
             spec: given.spec(None)?,
             oracle: &oracle,
             folder: &self.folder,
@@ -224,7 +226,8 @@ impl Lab<'_> {
         }
         let spec = rerun::unchanged(run)?;
         let subject = Subject::resolve(&spec.system, spec.adapter.as_deref(), run)?;
-        let mut specimen = Isolation::new(run, &group.lead, &Baseline::new(&subject.description))?;
+        let mut specimen =
+            Isolation::new(run, &group.lead, &ExperimentSpace::new(&subject.description))?;
         output::note("repeating the run without each of its faults, and with other settings");
 
         for number in (1_u32..).take_while(|_| group.lead.signature.allows_experiments()) {

@@ -16,7 +16,7 @@ use crate::explain::confirmation::{ASSUMED_ONE_IN, Confirmation};
 use crate::explain::kept_test::{self, KeptTest};
 use crate::explain::oracle::{Oracle, OracleAnswer};
 use crate::explain::rerun::RerunOptions;
-use crate::explain::seeds::{Seeds, is_measured};
+use crate::explain::seeds::{SeedSweep, is_measured};
 use crate::failure::{ANY, FaultEffects, Signature};
 use crate::run::prepare::moved;
 use crate::run::prepare::subject::Subject;
@@ -101,7 +101,7 @@ pub(crate) fn run(args: &ConfirmArgs) -> anyhow::Result<Tally> {
         let seed = spec.seed.unwrap_or_default().wrapping_add(1);
         return measure(
             &runs,
-            &Seeds { spec: spec.seed(seed), oracle: &oracle, folder, jobs, deadline },
+            &SeedSweep { spec: spec.seed(seed), oracle: &oracle, folder, jobs, deadline },
             test,
         );
     }
@@ -127,7 +127,7 @@ pub(crate) fn run(args: &ConfirmArgs) -> anyhow::Result<Tally> {
 }
 
 /// Writes the rate of a finding into its file. A measurement confirms no fix.
-fn measure(runs: &ChildRuns, seeds: &Seeds<'_>, mut test: KeptTest) -> anyhow::Result<Tally> {
+fn measure(runs: &ChildRuns, seeds: &SeedSweep<'_>, mut test: KeptTest) -> anyhow::Result<Tally> {
     let repeated = seeds.repeat(runs, is_measured)?;
     let mut tally = Tally::for_bisect(1);
     if runs.is_stopped() {
@@ -205,7 +205,7 @@ fn result(account: &Confirmation) -> String {
         "a run had another failure"
     } else if account.has_enough() {
         return not_seen;
-    } else if account.lacks_points() && account.passed() > 0 {
+    } else if account.needs_more_injection_points() && account.passed() > 0 {
         "the scenario's fault no longer begins, and some injection points are untried"
     } else {
         "too few runs counted"

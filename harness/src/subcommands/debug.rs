@@ -148,7 +148,7 @@ fn wait_for_halt(pool: &mut Pool<'_, ()>, out: &Path) -> anyhow::Result<Option<H
             return Ok(Some(serde_json::from_slice(&text)?));
         }
         if let Some(((), run)) = ended {
-            return Err(run.not_made().into());
+            return Err(run.no_results_error().into());
         }
     }
 }

@@ -12,8 +12,8 @@ use report::files;
 use crate::acceptance::{Accepted, AcceptedFile};
 use crate::executor::file_tree::{entries, remove_folder};
 use crate::executor::folder::{CampaignFolder, CampaignFolders, FolderLock, INDEX};
-use crate::executor::shards::round::{Round, rounds, without_earlier};
-use crate::executor::shards::{MERGED, Merged, MergedNight, Part, SHARD, ShardRecord};
+use crate::executor::shards::round::{ShardSet, shard_sets, without_merged_shards};
+use crate::executor::shards::{MERGED, Merged, MergedCampaign, Part, SHARD, ShardRecord};
 use crate::run::process::relative_paths;
 use crate::suites::regressions::RegressionArgs;
 use crate::usage::BadUsage;
@@ -96,7 +96,7 @@ pub(crate) fn run(args: &MergeArgs) -> anyhow::Result<Tally> {
     let mut tally = Tally::default();
     for (group, parts) in groups {
         let folder = CampaignFolders::new(&args.out, &group)?;
-        let current = without_earlier(parts, &merged_nights(&folder));
+        let current = without_merged_shards(parts, &merged_nights(&folder));
         for reason in &current.stale {
             output::result(&format!(
                 "{}: no new night\nincomplete  {}\nhint: delete the shards of work that you no longer run\n",
@@ -105,7 +105,7 @@ pub(crate) fn run(args: &MergeArgs) -> anyhow::Result<Tally> {
             ));
         }
         tally.add_gaps(current.stale.len());
-        for mut round in rounds(current.parts) {
+        for mut round in shard_sets(current.parts) {
             round.problems.extend(found.problems.iter().cloned());
             tally.add(merge_round(&group, round, &accepted, args.regressions, &folder)?);
         }
@@ -124,7 +124,7 @@ fn merged_nights(folder: &CampaignFolders) -> Vec<Merged> {
 
 fn merge_round(
     group: &str,
-    Round { parts, problems }: Round,
+    ShardSet { parts, problems }: ShardSet,
     accepted: &Accepted,
     regressions: RegressionArgs,
     folder: &CampaignFolders,
@@ -137,7 +137,7 @@ fn merge_round(
         search::GROUP => search::merge::merge(&parts, merged, accepted, folder, &night.path),
         _ => suites::merge::merge(&parts, merged, accepted, regressions, folder, &night),
     };
-    let MergedNight { merged, tally, headline, text } = outcome.inspect_err(|_| {
+    let MergedCampaign { merged, tally, headline, text } = outcome.inspect_err(|_| {
         // The shards are unchanged, and a folder that stays behind must not hide the first error.
         let _ = remove_folder(&night.path);
     })?;

@@ -142,7 +142,7 @@ pub(crate) fn run(args: &SealedCheckArgs) -> anyhow::Result<Tally> {
         while let Some(((), run)) = pool.next_in_order(|| Ok(None))? {
             let has_failed = matches!(run.exit, Exit::BadUsage | Exit::HarnessFailure);
             if has_failed && !run.interrupted {
-                return Err(run.not_made().into());
+                return Err(run.no_results_error().into());
             }
             outcomes.push(run.evidence_of_history(FaultEffects::Optional));
         }

@@ -4,7 +4,7 @@ use report::exit_code::Tally;
 use report::files::WriteError;
 
 use crate::executor::child_runs::ChildRuns;
-use crate::explain::Progress;
+use crate::explain::Verbosity;
 use crate::explain::shrink::{ShrinkSpec, shrink};
 use crate::run::process::relative_paths;
 use crate::usage::bad_usage;
@@ -15,7 +15,7 @@ pub(crate) fn run(spec: &ShrinkSpec) -> anyhow::Result<Tally> {
     // The only file that it writes itself is that of `--output`.
     let of_output =
         |error: anyhow::Error| if error.is::<WriteError>() { bad_usage(error) } else { error };
-    let shrunk = shrink(&ChildRuns::prepare()?, spec, Progress::Shown).map_err(of_output)?;
+    let shrunk = shrink(&ChildRuns::prepare()?, spec, Verbosity::Shown).map_err(of_output)?;
     relative_paths::print(&shrunk.summary);
     Ok(shrunk.tally)
 }

@@ -3,14 +3,14 @@
 use report::exit_code::Tally;
 
 use crate::executor::child_runs::ChildRuns;
-use crate::explain::Progress;
+use crate::explain::Verbosity;
 use crate::explain::why::{WhySpec, why};
 use crate::run::process::relative_paths;
 
 /// Must be called while the process has one thread.
 pub(crate) fn run(spec: &WhySpec) -> anyhow::Result<Tally> {
     spec.rerun.enter_world(&spec.run)?;
-    let explained = why(&ChildRuns::prepare()?, spec, Progress::Shown)?;
+    let explained = why(&ChildRuns::prepare()?, spec, Verbosity::Shown)?;
     relative_paths::print(&explained.summary);
     Ok(explained.tally)
 }

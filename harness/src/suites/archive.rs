@@ -10,7 +10,7 @@ use super::record::{NightRecord, Record};
 use super::sample_report;
 use crate::comparison::RunGroup;
 use crate::comparison::nights::NightFigures;
-use crate::executor::archive::{ExportedNight, Pruned, Retention};
+use crate::executor::archive::{ExportedCampaign, Pruned, Retention};
 use crate::executor::file_tree::{copy_file, create_folder, is_below, remove_folder};
 use crate::executor::folder::{CampaignFolder, CampaignFolders, FolderLock, RUNS};
 use crate::executor::run_record::RunRecord;
@@ -23,7 +23,7 @@ pub(crate) fn prune(nights: &CampaignFolders, retention: &Retention) -> anyhow::
     let mut pruned = Pruned::default();
     let mut left = Vec::new();
     for NightRecord { name, mut record } in records(nights.all()) {
-        let night = nights.night(&name);
+        let night = nights.campaign(&name);
         if night.is_dated() && record.suite == nights.group() {
             let age = pruned.kept;
             if age >= retention.keep.get()
@@ -65,14 +65,14 @@ fn remove_valid_runs(night: &CampaignFolder, record: &mut Record) -> anyhow::Res
 pub(crate) fn export(
     folder: &CampaignFolders,
     site: &CampaignFolders,
-) -> anyhow::Result<Vec<ExportedNight>> {
+) -> anyhow::Result<Vec<ExportedCampaign>> {
     let mut records = records(folder.all());
     let mut has_sample = false;
     for NightRecord { name, record } in &mut records {
         take_valid_folders(record);
-        create_folder(&site.night(name).path)?;
-        bug_report::export(&folder.night(name).path, &site.night(name).path)?;
-        let sample = folder.night(name).path.join(sample_report::FILE);
+        create_folder(&site.campaign(name).path)?;
+        bug_report::export(&folder.campaign(name).path, &site.campaign(name).path)?;
+        let sample = folder.campaign(name).path.join(sample_report::FILE);
         record.sample_report.take_if(|_| has_sample || !sample.is_file());
         if record.sample_report.is_some() {
             copy_file(&sample, folder.path(), site.path())?;
@@ -82,16 +82,16 @@ pub(crate) fn export(
     write_all_pages(site, &records, |_| true)?;
     Ok(records
         .into_iter()
-        .map(|NightRecord { name, record }| exported(&folder.night(&name), &record))
+        .map(|NightRecord { name, record }| exported(&folder.campaign(&name), &record))
         .collect())
 }
 
-fn exported(night: &CampaignFolder, record: &Record) -> ExportedNight {
+fn exported(night: &CampaignFolder, record: &Record) -> ExportedCampaign {
     let conclusion = record.conclusion();
     let runs = record.judge.findings.shown_runs();
     let further = record.runs.iter().filter_map(|run| run.folder.clone());
     let current = conclusion.items.iter().filter(|item| item.kind != Kind::Past);
-    ExportedNight {
+    ExportedCampaign {
         name: night.name().to_owned(),
         age: night.age(),
         exit: conclusion.tally().exit(),
@@ -137,13 +137,13 @@ fn write_all_pages(
     is_written: fn(&CampaignFolder) -> bool,
 ) -> anyhow::Result<()> {
     for (age, NightRecord { name, record }) in records.iter().enumerate().rev() {
-        let night = folder.night(name);
+        let night = folder.campaign(name);
         if is_written(&night) {
             record.write_pages(folder, &night, &records[age + 1..])?;
         }
     }
     if let [newest, earlier @ ..] = records {
-        newest.record.write_trends(folder, &folder.night(&newest.name), earlier)?;
+        newest.record.write_trends(folder, &folder.campaign(&newest.name), earlier)?;
     }
     Ok(())
 }

@@ -141,8 +141,8 @@ mod tests {
         {
             let mut record = record(vec![case("register", "kill")], Vec::new());
             record.started = format!("2026-11-{started}");
-            std::fs::create_dir_all(nights.night(name).path).unwrap();
-            record.save(&nights.night(name)).unwrap();
+            std::fs::create_dir_all(nights.campaign(name).path).unwrap();
+            record.save(&nights.campaign(name)).unwrap();
         }
         std::fs::create_dir(out.path().join("nightly/broken")).unwrap();
         std::fs::write(out.path().join("nightly/broken/record.json"), "{").unwrap();

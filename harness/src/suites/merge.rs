@@ -11,7 +11,7 @@ use super::regressions::RegressionArgs;
 use super::source::strike;
 use crate::acceptance::Accepted;
 use crate::executor::folder::{CampaignFolder, CampaignFolders, now};
-use crate::executor::shards::{Merged, MergedNight, Part};
+use crate::executor::shards::{Merged, MergedCampaign, Part};
 use crate::night::expected::EntryReport;
 
 /// Writes the record and the pages of `night`. It gets the files of all runs that were not valid, and of
@@ -23,7 +23,7 @@ pub(crate) fn merge(
     options: RegressionArgs,
     folder: &CampaignFolders,
     night: &CampaignFolder,
-) -> anyhow::Result<MergedNight> {
+) -> anyhow::Result<MergedCampaign> {
     let mut whole: Option<Record> = None;
     for part in parts {
         let read = Record::read(&CampaignFolder { path: part.folder.clone() });
@@ -64,7 +64,12 @@ pub(crate) fn merge(
     whole.judge.take_over_runs(parts, &night.path)?;
     let conclusion = whole.publish(folder, night, &earlier, &earlier, options)?;
     let text = format!("{}{}\n", conclusion.terminal(&night.path), whole.totals());
-    Ok(MergedNight { headline: Some(whole.cases_run()), merged, tally: conclusion.tally(), text })
+    Ok(MergedCampaign {
+        headline: Some(whole.cases_run()),
+        merged,
+        tally: conclusion.tally(),
+        text,
+    })
 }
 
 fn move_runs(record: &mut Record, part: &Part, night: &CampaignFolder) -> anyhow::Result<()> {
@@ -76,7 +81,7 @@ fn move_runs(record: &mut Record, part: &Part, night: &CampaignFolder) -> anyhow
         run.folder =
             run.folder.as_deref().filter(|_| is_kept).and_then(|folder| part.merged_folder(folder));
         if let Some(folder) = &run.folder
-            && !part.take_over(folder, &night.path)?
+            && !part.import_run(folder, &night.path)?
         {
             run.folder = None;
         }

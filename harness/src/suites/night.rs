@@ -293,7 +293,7 @@ fn open(
 ) -> anyhow::Result<Open> {
     let mut earlier = records(home.all());
     let cases: Vec<CaseRecord> = suite.cases.iter().map(|case| case.record.clone()).collect();
-    let newest = earlier.iter().position(|night| home.night(&night.name).is_dated());
+    let newest = earlier.iter().position(|night| home.campaign(&night.name).is_dated());
     let continued = newest.filter(|position| {
         let newest = &earlier[*position].record;
         !is_fresh
@@ -303,7 +303,7 @@ fn open(
     });
     if let Some(position) = continued {
         let name = earlier.remove(position).name;
-        let night = home.night(&name);
+        let night = home.campaign(&name);
         let lock = FolderLock::take(&night.path).map_err(|BadUsage(reason)| {
             BadUsage(format!("{reason}\nhint: --fresh starts another suite beside it"))
         })?;

@@ -293,7 +293,7 @@ pub(super) fn items_of<'a>(run: &RunRecord, conclusion: &'a Conclusion) -> Vec<&
         _ => run
             .remaining
             .iter()
-            .any(|seen| item.failures.iter().any(|it| it.anywhere().names(seen))),
+            .any(|seen| item.failures.iter().any(|it| it.in_any_workload().names(seen))),
     };
     conclusion.failing().filter(has_part).collect()
 }

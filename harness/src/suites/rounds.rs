@@ -6,7 +6,7 @@ use systems::seed::stream;
 use super::definition::Case;
 use super::record::NightRecord;
 use crate::executor::jobs::Job;
-use crate::executor::seeds::{SEEDS, conclusive_seed};
+use crate::executor::seeds::{SEED_LIMIT, conclusive_seed};
 
 /// Most characters of a case in the name of a folder, which has at most 255 with the seed and a suffix.
 const NAME_MAX: usize = 200;
@@ -28,7 +28,7 @@ fn job(case: &Case, seed: u64) -> Job {
 
 /// The run that both versions of the system make in this pair of turns.
 pub(super) fn turn(case: &Case, seed: u64, pair: usize) -> Job {
-    job(case, stream(seed, &format!("turn {pair}")) % SEEDS)
+    job(case, stream(seed, &format!("turn {pair}")) % SEED_LIMIT)
 }
 
 /// For each case that showed a defect the last time, a run with the same seed.
@@ -66,7 +66,7 @@ impl Rounds {
         {
             for number in 0..u64::from(case.record.seeds) {
                 let which = round * u64::from(case.record.seeds) + number;
-                let seed = stream(self.seed, &format!("{} {which}", case.record.id)) % SEEDS;
+                let seed = stream(self.seed, &format!("{} {which}", case.record.id)) % SEED_LIMIT;
                 jobs.push(job(case, conclusive_seed(&case.spec, seed)));
             }
         }

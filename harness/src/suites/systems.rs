@@ -11,7 +11,7 @@ use super::definition::Case;
 use super::record::Skipped;
 use crate::acceptance::{Accepted, AcceptedFile};
 use crate::executor::machine::Machine;
-use crate::explain::isolate::Baseline;
+use crate::explain::isolate::ExperimentSpace;
 use crate::night::controls::Controlled;
 use crate::night::portable;
 use crate::night::untested::Untested;
@@ -93,12 +93,12 @@ impl Systems {
     }
 
     /// Experiments use only the faults and the values of settings that the suite has.
-    pub(super) fn baselines(&self, cases: &[Case]) -> BTreeMap<&'static str, Baseline> {
+    pub(super) fn baselines(&self, cases: &[Case]) -> BTreeMap<&'static str, ExperimentSpace> {
         let baseline = |subject: &Subject| {
             let is_own =
                 |spec: &&RunSpec| self.of(spec).is_some_and(|it| it.name() == subject.name());
             let own = || cases.iter().map(|case| &case.spec).filter(is_own);
-            let mut baseline = Baseline::new(&subject.description);
+            let mut baseline = ExperimentSpace::new(&subject.description);
             baseline.restrict_faults(&Vec::from_iter(own().flat_map(faults).map(|kind| kind.name)));
             let used = BTreeSet::from_iter(own().flat_map(|spec| baseline.settings_of(spec)));
             for (name, _) in &used {

@@ -7,7 +7,7 @@ use clap::Args;
 use report::recorded_run::{self, ReadRunError};
 
 use crate::executor::child_runs::ChildRuns;
-use crate::executor::pool::NotMade;
+use crate::executor::pool::NoResultsError;
 use crate::explain::replay::{self as explain, ReplaySpec};
 use crate::explain::rerun::RerunOptions;
 use crate::scenario::{self, Scenario, ScenarioError};
@@ -55,7 +55,7 @@ pub fn replay(args: &ReplayArgs) -> Result<i32, ReplayError> {
     let spec =
         ReplaySpec { run: args.run.clone(), runs: args.times, rerun: RerunOptions::default() };
     match explain::replay(&ChildRuns::prepare()?, &spec, platform::output::result)
-        .map_err(anyhow::Error::downcast::<NotMade>)
+        .map_err(anyhow::Error::downcast::<NoResultsError>)
     {
         Ok(tally) => Ok(tally.exit_code()),
         Err(Ok(run)) => {

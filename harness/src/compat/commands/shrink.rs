@@ -12,7 +12,7 @@ use report::numbers::RecoveryOutcome;
 use report::recorded_run::{self, ReadRunError};
 
 use crate::executor::child_runs::ChildRuns;
-use crate::explain::Progress;
+use crate::explain::Verbosity;
 use crate::explain::shrink::{self as explain, ShrinkSpec};
 use crate::scenario::{self, Scenario, ScenarioError};
 use crate::usage::duration;
@@ -77,7 +77,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<i32, ShrinkError> {
         output: args.output.clone(),
         ..ShrinkSpec::new(&args.run)
     };
-    let shrunk = explain::shrink(&ChildRuns::prepare()?, &spec, Progress::Shown);
+    let shrunk = explain::shrink(&ChildRuns::prepare()?, &spec, Verbosity::Shown);
     let shrunk = shrunk.map_err(|error| {
         error.downcast().map_or_else(|other| io::Error::other(other).into(), ShrinkError::Write)
     })?;

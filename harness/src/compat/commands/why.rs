@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 
 use crate::executor::child_runs::ChildRuns;
-use crate::explain::Progress;
+use crate::explain::Verbosity;
 use crate::explain::why::{WhySpec, why};
 use crate::usage::duration;
 
@@ -27,7 +27,7 @@ pub struct WhyArgs {
 pub fn run(args: &WhyArgs) -> anyhow::Result<i32> {
     let spec = WhySpec { futures: args.futures, budget: args.budget, ..WhySpec::new(&args.run) };
     let explained =
-        why(&ChildRuns::prepare()?, &spec, Progress::Shown).map_err(crate::cli::unreadable_run)?;
+        why(&ChildRuns::prepare()?, &spec, Verbosity::Shown).map_err(crate::cli::unreadable_run)?;
     platform::output::result(&explained.summary);
     Ok(explained.exit_code)
 }

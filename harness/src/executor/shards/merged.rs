@@ -1,4 +1,4 @@
-//! The parts of a merged night, and the files that it takes over from them.
+//! The shards that go into a merged campaign, and the transfer of their files.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,46 +12,50 @@ use crate::executor::file_tree::{copy_file, create_folder, entries, is_below};
 use crate::executor::folder::RUNS;
 use crate::run::sealed_world::kept_files;
 
-/// A copy of [`Merged`] in a merged night, which is quicker to read than its record.
+/// The file in a merged campaign that holds a copy of [`Merged`], which is quicker to read than the
+/// whole record.
 pub(crate) const MERGED: &str = "merged.json";
 
-/// A shard that is being merged.
+/// One shard of a campaign as `merge` has found it: its folder and its `shard.json`.
 #[derive(Debug, Clone)]
 pub(crate) struct Part {
     pub(crate) folder: PathBuf,
     pub(crate) record: ShardRecord,
-    /// A number that no other part of its night has.
+    /// A number that is unique among the shards of the merged campaign. Prefixes the folder names
+    /// of this shard's runs.
     pub(crate) number: usize,
 }
 
 impl Part {
-    /// Such as `shard 2/4 (results/shards/hunt-2-of-4/2026-11-22)`.
+    /// Names the shard in messages, such as `shard 2/4 (results/shards/hunt-2-of-4/2026-11-22)`.
     pub(crate) fn name(&self) -> String {
         format!("shard {} ({})", self.record.shard, self.folder.display())
     }
 
-    /// The folder that one of its runs gets in the merged night; none for a path outside of its runs.
+    /// Maps the folder of a run in this shard to its folder in the merged campaign: `runs/x`
+    /// becomes `runs/2-x` for `number` 2. `None` for a path outside of `runs`.
     pub(crate) fn merged_folder(&self, run: &str) -> Option<String> {
         let slot = run.strip_prefix(RUNS)?.strip_prefix('/').filter(|slot| is_below(slot))?;
         Some(format!("{RUNS}/{}-{slot}", self.number))
     }
 
-    /// A command of its results, with the paths that its files get in the merged night.
-    pub(crate) fn merged_command(&self, command: &str, night: &Path) -> String {
+    /// Rewrites the paths in a `command` from this shard's results, so that they point into the
+    /// folder of the merged campaign.
+    pub(crate) fn merged_command(&self, command: &str, campaign: &Path) -> String {
         let [from, to] =
-            [&self.record.folder, night].map(|folder| format!("{}/", folder.display()));
+            [&self.record.folder, campaign].map(|folder| format!("{}/", folder.display()));
         let command =
             command.replace(&format!("{from}{RUNS}/"), &format!("{to}{RUNS}/{}-", self.number));
         command.replace(&from, &to)
     }
 
-    /// Gives the merged night the files of a run, given its [`Part::merged_folder`]. Returns false if the
-    /// shard has lost them.
-    pub(crate) fn take_over(&self, merged_folder: &str, night: &Path) -> anyhow::Result<bool> {
+    /// Links or copies the files of one run into the merged campaign. `merged_folder` comes from
+    /// [`Part::merged_folder`]. Returns false if the shard no longer has the files.
+    pub(crate) fn import_run(&self, merged_folder: &str, campaign: &Path) -> anyhow::Result<bool> {
         let own = merged_folder.strip_prefix(&format!("{RUNS}/{}-", self.number));
         let Some(slot) = own.and_then(|own| own.split('/').next()) else { return Ok(false) };
         let from = self.folder.join(RUNS).join(slot);
-        let to = night.join(RUNS).join(format!("{}-{slot}", self.number));
+        let to = campaign.join(RUNS).join(format!("{}-{slot}", self.number));
         if !to.exists() && from.symlink_metadata().is_ok_and(|metadata| metadata.is_dir()) {
             link_tree(&from, &to)?;
         }
@@ -76,20 +80,21 @@ fn link_tree(from: &Path, to: &Path) -> anyhow::Result<()> {
         .try_for_each(|inner| link_tree(inner, &place(inner)?))
 }
 
-/// The origin of a merged night, in its record.
+/// Records which shards a merged campaign was built from.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Merged {
     pub(crate) shards: Vec<ShardRecord>,
-    /// The reasons why it is incomplete, one sentence each.
+    /// The reasons why the merged campaign is incomplete, such as a missing shard, one sentence
+    /// each.
     pub(crate) problems: Vec<String>,
 }
 
-/// The result of merging one suite or search.
-pub(crate) struct MergedNight {
+/// The result of merging the shards of one suite or search.
+pub(crate) struct MergedCampaign {
     pub(crate) merged: Merged,
     pub(crate) tally: Tally,
-    /// The end of the first line on the terminal.
+    /// The text that ends the first line which `merge` prints about the campaign.
     pub(crate) headline: Option<String>,
-    /// The other lines.
+    /// The lines that `merge` prints below the headline.
     pub(crate) text: String,
 }

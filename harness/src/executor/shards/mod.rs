@@ -1,12 +1,12 @@
-//! `--shard I/N` of `suite` and `hunt`, and `harness merge`: one night on many machines.
+//! Splits one campaign across machines (`--shard I/N` of `suite` and `hunt`), and merges the parts.
 //!
 //! ```text
 //! suite --shard 1/2 ──> OUT/shards/NAME-1-of-2/DATE ─┐
-//! suite --shard 2/2 ──> OUT/shards/NAME-2-of-2/DATE ─┴─ merge ──> OUT/NAME/DATE, a night like any other
+//! suite --shard 2/2 ──> OUT/shards/NAME-2-of-2/DATE ─┴─ merge ──> OUT/NAME/DATE, a whole campaign
 //! ```
 //!
-//! The harness schedules nothing. A shard depends only on its options and on merged nights, and one
-//! that was stopped continues when its command is run again.
+//! Shards do not communicate. A shard depends only on its options and on earlier merged campaigns,
+//! and a shard that was stopped resumes when its command is run again.
 
 mod merged;
 mod record;
@@ -19,10 +19,10 @@ use std::str::FromStr;
 use clap::Args;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::merged::{MERGED, Merged, MergedNight, Part};
+pub(crate) use self::merged::{MERGED, Merged, MergedCampaign, Part};
 pub(crate) use self::record::{SHARD, ShardRecord, ShardRun};
 
-/// Most shards of one night.
+/// Maximum number of shards of one campaign.
 const COUNT_MAX: u16 = 10_000;
 
 // No doc comment, which clap would take as the help of the whole command.
@@ -37,23 +37,23 @@ pub(crate) struct ShardArgs {
 }
 
 impl ShardArgs {
-    /// The folder with the results on which this command builds.
+    /// The folder with the results of earlier campaigns: `--earlier` if given, and otherwise `out`.
     pub(crate) fn earlier<'a>(&'a self, out: &'a Path) -> &'a Path {
         self.earlier.as_deref().unwrap_or(out)
     }
 }
 
-/// One of the parts of a night.
+/// Identifies one of the parts into which a campaign is split, written as `I/N`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub(crate) struct Shard {
-    /// From 1.
+    /// The `I` of `I/N`, counted from 1.
     index: u16,
     count: u16,
 }
 
 impl Shard {
-    /// Its place among all, from 0.
+    /// The index of the shard, counted from 0.
     pub(crate) fn position(self) -> usize {
         usize::from(self.index) - 1
     }
@@ -62,7 +62,8 @@ impl Shard {
         self.count.into()
     }
 
-    /// Whether it gets the item with this number, if items are dealt in turn.
+    /// Whether the item with the number `item` belongs to this shard, if items are assigned
+    /// round-robin.
     pub(crate) fn has(self, item: usize) -> bool {
         item % self.count() == self.position()
     }

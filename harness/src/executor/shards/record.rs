@@ -1,4 +1,5 @@
-//! `shard.json`: what `merge` must know about a shard, beside its record of a suite or a search.
+//! `shard.json`: what `merge` must know about a shard, in addition to the shard's record of its
+//! suite or search.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -17,26 +18,28 @@ use crate::executor::folder::CampaignFolders;
 
 pub(crate) const SHARD: &str = "shard.json";
 const FORMAT: u32 = 1;
-/// The folder with all shards, in that of the results.
+/// The subfolder of a folder of results that holds all shards.
 const FOLDER: &str = "shards";
 
-/// The content of the file.
+/// The content of `shard.json`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct ShardRecord {
     format: u32,
     /// The name of the suite, or `hunt`.
     pub(crate) group: String,
-    /// The name of the system, if the shard names one beside its group.
+    /// The name of the system under test. Empty if the shard is not about one named system.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(super) system: String,
     pub(crate) shard: Shard,
-    /// Tells a copy of a shard from a second run of it.
+    /// A random number that distinguishes a copy of a shard's folder from a second execution of the
+    /// same shard.
     pub(super) id: u64,
     /// The versions of the harness and of the system.
     pub(crate) version: String,
-    /// The work of all shards together, as a text that is the same in each.
+    /// A description of the work of all shards together. Shards belong to one campaign only if
+    /// their plans are equal.
     pub(super) plan: String,
-    /// The folder in which it was made, as the commands in its results have it.
+    /// The folder in which the shard was executed. The commands in its results contain this path.
     pub(super) folder: PathBuf,
     pub(super) seconds: f64,
     pub(super) is_finished: bool,
@@ -80,31 +83,35 @@ impl ShardRecord {
         Ok(record)
     }
 
-    /// The folder with all runs of this shard, in a folder of results.
+    /// The folder below `out` that holds every execution of this shard, such as
+    /// `shards/hunt-2-of-4`.
     pub(crate) fn home(&self, out: &Path) -> anyhow::Result<CampaignFolders> {
         let Shard { index, count } = self.shard;
         CampaignFolders::new(&out.join(FOLDER), &format!("{}-{index}-of-{count}", self.group))
     }
 
-    /// The folder of the newest run of this shard, if that has the same inputs and has not finished.
+    /// The folder of the newest execution of this shard in `home`, if that execution can be
+    /// resumed: it is unfinished, and has the same version and plan.
     pub(crate) fn unfinished(&self, home: &CampaignFolders) -> Option<CampaignFolder> {
-        let read = |night: CampaignFolder| Some((ShardRecord::read(&night.path).ok()?, night));
-        let (newest, night) = home.dated().find_map(read)?;
+        let read =
+            |campaign: CampaignFolder| Some((ShardRecord::read(&campaign.path).ok()?, campaign));
+        let (newest, campaign) = home.dated().find_map(read)?;
         (!newest.is_finished && newest.version == self.version && newest.plan == self.plan)
-            .then_some(night)
+            .then_some(campaign)
     }
 }
 
-/// A shard that is running.
+/// A shard that is being executed. Keeps its `shard.json` up to date.
 pub(crate) struct ShardRun {
     record: ShardRecord,
-    /// The time of earlier commands.
+    /// The time that earlier, interrupted commands have already spent on this shard.
     earlier: Duration,
     began: Instant,
 }
 
 impl ShardRun {
-    /// Continues the shard in this folder, or begins `new` there. The caller has locked the folder.
+    /// Resumes the shard in `folder`, or begins the shard `new` there. The caller must have locked
+    /// the folder.
     pub(crate) fn begin(folder: &Path, new: ShardRecord) -> anyhow::Result<ShardRun> {
         let record =
             ShardRecord { folder: folder.to_owned(), ..ShardRecord::read(folder).unwrap_or(new) };
@@ -118,7 +125,7 @@ impl ShardRun {
         self.record.shard
     }
 
-    /// The part of a budget that earlier commands have left.
+    /// The part of `budget` that earlier commands on this shard have not used.
     pub(crate) fn left_of(&self, budget: Duration) -> Duration {
         budget.saturating_sub(self.earlier)
     }
@@ -129,7 +136,8 @@ impl ShardRun {
         files::write_json(&record.folder.join(SHARD), &record)
     }
 
-    /// Records the end of the command, and adds a stop to the tally of its runs.
+    /// Saves the shard as finished. If the command was stopped, saves the shard as unfinished
+    /// instead, and notes the stop in `tally`.
     pub(crate) fn end(&self, runs: &ChildRuns, tally: &mut Tally) -> Result<(), files::WriteError> {
         if runs.is_stopped() {
             tally.stop_shard();

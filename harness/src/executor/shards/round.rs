@@ -1,29 +1,32 @@
-//! Sorts shards into the nights that they belong to, and names what each night lacks. Pure.
+//! Sorts shards into the campaigns that they belong to, and reports what each campaign lacks. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Merged, Part, Shard};
 
-/// The shards that share the work of one suite or search.
-pub(crate) struct Round {
+/// The shards that together make up one campaign, and the problems that keep the set from being
+/// complete.
+pub(crate) struct ShardSet {
     pub(crate) parts: Vec<Part>,
     pub(crate) problems: Vec<String>,
 }
 
-/// The shards that belong to the next night, and the work of which there are only earlier ones.
-pub(crate) struct Current {
+/// The shards that the next merge should use.
+pub(crate) struct UnmergedShards {
     pub(crate) parts: Vec<Part>,
-    /// One sentence for each system.
+    /// One sentence for each system whose shards have all been merged before, so that nothing new
+    /// is known about it.
     pub(crate) stale: Vec<String>,
 }
 
-/// Leaves out shards of earlier nights that are still in a folder of results. Only those of the latest
-/// night count again, if it was incomplete and they were not made again. `nights` are the merged
-/// nights of the same suite or search, newest first.
-pub(crate) fn without_earlier(parts: Vec<Part>, nights: &[Merged]) -> Current {
-    let has =
-        |night: &Merged, part: &Part| night.shards.iter().any(|shard| shard.id == part.record.id);
-    let night_of = |part: &Part| nights.iter().position(|night| has(night, part));
+/// Drops the shards that an earlier merge has already used. The shards of the latest such merge are
+/// used again if that merge was incomplete and they were not executed again. `campaigns` are the
+/// earlier merges of the same suite or search, newest first.
+pub(crate) fn without_merged_shards(parts: Vec<Part>, campaigns: &[Merged]) -> UnmergedShards {
+    let has = |campaign: &Merged, part: &Part| {
+        campaign.shards.iter().any(|shard| shard.id == part.record.id)
+    };
+    let night_of = |part: &Part| campaigns.iter().position(|campaign| has(campaign, part));
     let new: BTreeSet<Shard> = parts
         .iter()
         .filter(|part| night_of(part).is_none())
@@ -31,9 +34,11 @@ pub(crate) fn without_earlier(parts: Vec<Part>, nights: &[Merged]) -> Current {
         .collect();
     let latest = parts.iter().filter_map(night_of).min();
     let (parts, earlier): (Vec<Part>, Vec<Part>) = parts.into_iter().partition(|part| {
-        let was_complete = nights.iter().any(|night| night.problems.is_empty() && has(night, part));
-        let night = night_of(part);
-        night.is_none() || night == latest && !was_complete && !new.contains(&part.record.shard)
+        let was_complete =
+            campaigns.iter().any(|campaign| campaign.problems.is_empty() && has(campaign, part));
+        let campaign = night_of(part);
+        campaign.is_none()
+            || campaign == latest && !was_complete && !new.contains(&part.record.shard)
     });
 
     let mut stale = BTreeMap::new();
@@ -47,28 +52,30 @@ pub(crate) fn without_earlier(parts: Vec<Part>, nights: &[Merged]) -> Current {
         let of_system = if system.is_empty() { String::new() } else { format!(" of {system}") };
         format!("no shard{of_system} has run since the last merge, which had {name}")
     };
-    Current { stale: stale.into_iter().map(sentence).collect(), parts }
+    UnmergedShards { stale: stale.into_iter().map(sentence).collect(), parts }
 }
 
-/// The value that most parts have.
+/// The most frequent `value` among `parts`.
 fn most_common<'a, T: Ord>(parts: &'a [Part], value: impl Fn(&'a Part) -> T) -> Option<T> {
     let mut counts: BTreeMap<T, usize> = BTreeMap::new();
     parts.iter().for_each(|part| *counts.entry(value(part)).or_default() += 1);
     counts.into_iter().max_by_key(|(_, count)| *count).map(|(value, _)| value)
 }
 
-/// Sorts the shards of one suite or of searches by their plans.
-pub(crate) fn rounds(parts: Vec<Part>) -> Vec<Round> {
+/// Groups the shards of one suite, or of searches, into campaigns: shards with equal plans belong
+/// together.
+pub(crate) fn shard_sets(parts: Vec<Part>) -> Vec<ShardSet> {
     let mut by_plan: BTreeMap<String, Vec<Part>> = BTreeMap::new();
     for part in &parts {
         by_plan.entry(part.record.plan.clone()).or_default().push(part.clone());
     }
-    by_plan.into_values().map(|own| Round::new(own, &parts)).collect()
+    by_plan.into_values().map(|own| ShardSet::new(own, &parts)).collect()
 }
 
-impl Round {
-    /// `all` has the shards of other plans too.
-    fn new(mut parts: Vec<Part>, all: &[Part]) -> Round {
+impl ShardSet {
+    /// Checks `parts`, which share a plan, for missing, repeated, unfinished and mismatched shards.
+    /// `all` also has the shards with other plans, which can explain a missing shard.
+    fn new(mut parts: Vec<Part>, all: &[Part]) -> ShardSet {
         parts.sort_by_key(|part| (part.record.shard, part.record.id));
         let count = most_common(&parts, |part| part.record.shard.count).unwrap_or(0);
         let version = most_common(&parts, |part| &part.record.version).cloned().unwrap_or_default();
@@ -106,7 +113,7 @@ impl Round {
                 problems.push(format!("{name} is unfinished; its command continues it"));
             }
         }
-        Round { parts, problems }
+        ShardSet { parts, problems }
     }
 }
 
@@ -124,7 +131,7 @@ mod tests {
     }
 
     fn problems(parts: Vec<Part>) -> Vec<String> {
-        rounds(parts).into_iter().flat_map(|round| round.problems).collect()
+        shard_sets(parts).into_iter().flat_map(|round| round.problems).collect()
     }
 
     #[test]
@@ -164,8 +171,10 @@ mod tests {
         };
         let stale = |merged: &[Part], new: &[Part]| {
             let shards = merged.iter().map(|part| part.record.clone()).collect();
-            let current =
-                without_earlier([merged, new].concat(), &[Merged { shards, problems: Vec::new() }]);
+            let current = without_merged_shards(
+                [merged, new].concat(),
+                &[Merged { shards, problems: Vec::new() }],
+            );
             assert_eq!(current.parts.len(), new.len());
             current.stale.join("; ")
         };
@@ -179,23 +188,23 @@ mod tests {
 
     #[test]
     fn a_copy_is_named_and_counts_once() {
-        let round = rounds(vec![part("1/1", 1), part("1/1", 1)]).remove(0);
+        let round = shard_sets(vec![part("1/1", 1), part("1/1", 1)]).remove(0);
         assert_eq!((round.parts.len(), round.problems.len()), (1, 1));
     }
 
     #[test]
     fn a_shard_of_a_complete_night_never_stands_in_for_a_missing_one() {
-        let night = |parts: &[Part], problems: &[&str]| Merged {
+        let campaign = |parts: &[Part], problems: &[&str]| Merged {
             shards: parts.iter().map(|part| part.record.clone()).collect(),
             problems: problems.iter().map(ToString::to_string).collect(),
         };
-        let kept = |parts: &[Part], night: Merged| {
-            let found = without_earlier(parts.to_vec(), &[night]);
+        let kept = |parts: &[Part], campaign: Merged| {
+            let found = without_merged_shards(parts.to_vec(), &[campaign]);
             found.parts.iter().map(|part| part.record.id).collect::<Vec<_>>()
         };
         let parts = [part("1/2", 1), part("2/2", 2), part("2/2", 3)];
-        assert_eq!(kept(&parts, night(&parts[..2], &[])), [3]);
-        assert_eq!(kept(&parts[..2], night(&parts[..2], &["c is no folder"])), [1, 2]);
-        assert_eq!(kept(&parts, night(&parts[..2], &["2/2 is of another version"])), [1, 3]);
+        assert_eq!(kept(&parts, campaign(&parts[..2], &[])), [3]);
+        assert_eq!(kept(&parts[..2], campaign(&parts[..2], &["c is no folder"])), [1, 2]);
+        assert_eq!(kept(&parts, campaign(&parts[..2], &["2/2 is of another version"])), [1, 3]);
     }
 }

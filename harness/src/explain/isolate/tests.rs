@@ -10,7 +10,7 @@ fn variations(steps: &[&str]) -> Variations {
     let description = systems::Adapter::parse(DESCRIPTION, "db.toml", Path::new("/")).unwrap();
     let spec =
         RunSpec::default().seed(0).steps(steps.iter().map(|text| text.parse().unwrap()).collect());
-    Variations { spec, baseline: Baseline::new(&description) }
+    Variations { spec, baseline: ExperimentSpace::new(&description) }
 }
 
 fn had(spec: &RunSpec) -> FaultsAndSettings {
@@ -25,11 +25,11 @@ fn has(spec: &RunSpec, kind: &str) -> bool {
     had(spec).meet(&FaultsAndSettings::example(&[kind]))
 }
 
-/// The trigger on a fake system, for which none means that a run has no verdict.
+/// Isolates the trigger on a fake system. `fails` returns `None` for an inconclusive run.
 fn isolated(fails: impl Fn(&RunSpec) -> Option<bool>) -> Option<Trigger> {
     let variations =
         variations(&["3s for 1s: clock-jump", "6s for 1s: partition", "9s for 1s: power-loss all"]);
-    let first = FailedRun { folder: "run".into(), faults: had(&variations.spec).faults };
+    let first = FailedExperiment { folder: "run".into(), faults: had(&variations.spec).faults };
     let mut specimen = Isolation::of(
         Oracle::new(vec![Signature::example(LOST)], FaultEffects::Required),
         variations,

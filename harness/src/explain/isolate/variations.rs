@@ -1,5 +1,5 @@
-//! Makes runs that have only some of the faults of a failed run, milder faults in their places, or
-//! another setting.
+//! Derives the experiments of an isolation from a failed run: runs with only some of its faults,
+//! with milder faults in their place, or with another setting.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::Path;
@@ -23,25 +23,27 @@ use crate::run::prepare::moved;
 use crate::run::{RunSpec, World};
 use crate::scenario::{self, BegunStep, Scenario, Step};
 
-/// Least length of an outage that stands for a restart, which takes time of its own.
+/// Minimum length of a pause or partition that replaces a restart, because a restart itself takes
+/// time.
 const OUTAGE_MIN: Duration = Duration::from_secs(1);
-/// The kinds that can stand in the place of a stronger fault.
-const STAND_INS: [&FaultKind; 3] = [&KILL, &PAUSE, &PARTITION];
+/// The kinds of fault that can replace a stronger fault in an experiment.
+const MILDER_KINDS: [&FaultKind; 3] = [&KILL, &PAUSE, &PARTITION];
 
-/// The values and the faults that experiments may give a run.
+/// The settings and kinds of fault that experiments on a system are allowed to use.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Baseline {
+pub(crate) struct ExperimentSpace {
     settings: &'static [systems::Setting],
-    /// By the name of the setting, and by `--NAME` for an option, which may get only its usual value.
+    /// The allowed values by the name of the setting. An option of the harness has the key
+    /// `--NAME`, and only its usual value is allowed.
     allowed: BTreeMap<String, Vec<String>>,
     kinds: Vec<&'static str>,
-    /// Whether a real run may be tried in a sealed world.
+    /// Whether the failure of a real run may be tried in a simulation.
     pub(crate) may_seal: bool,
 }
 
-impl Baseline {
-    /// All values and all faults that a system can have.
-    pub(crate) fn new(description: &Adapter) -> Baseline {
+impl ExperimentSpace {
+    /// Allows all values of settings and all faults that the adapter file `description` supports.
+    pub(crate) fn new(description: &Adapter) -> ExperimentSpace {
         let values = |setting: &systems::Setting| {
             (setting.name.to_owned(), setting.values.iter().map(ToString::to_string).collect())
         };
@@ -50,7 +52,7 @@ impl Baseline {
             .iter()
             .map(|name| (format!("--{name}"), Vec::from_iter(usual.text(name))));
         let kinds = FAULTS.iter().filter(|kind| missing_fault(description, kind).is_none());
-        Baseline {
+        ExperimentSpace {
             settings: description.settings(),
             allowed: description.settings().iter().map(values).chain(options).collect(),
             kinds: kinds.map(|kind| kind.name).collect(),
@@ -58,7 +60,8 @@ impl Baseline {
         }
     }
 
-    /// Allows a setting only these values. A system may guarantee nothing with its other values.
+    /// Limits the setting `name` to the `allowed` values. A system may guarantee nothing with its
+    /// other values.
     pub(crate) fn restrict(&mut self, name: &str, allowed: &[&str]) {
         self.allowed
             .get_mut(name)
@@ -66,12 +69,12 @@ impl Baseline {
             .for_each(|values| values.retain(|value| allowed.contains(&value.as_str())));
     }
 
-    /// Allows only these kinds of fault.
+    /// Limits experiments to the `allowed` kinds of fault.
     pub(crate) fn restrict_faults(&mut self, allowed: &[&str]) {
         self.kinds.retain(|kind| allowed.contains(kind));
     }
 
-    /// All settings of a run by their names, defaults included.
+    /// The value of each setting of the system in `spec`, defaults included.
     pub(crate) fn settings_of(&self, spec: &RunSpec) -> BTreeMap<String, String> {
         let settings =
             systems::Settings::parse(spec.settings.as_deref().unwrap_or_default(), self.settings);
@@ -82,8 +85,8 @@ impl Baseline {
             .collect()
     }
 
-    fn stand_ins(&self, class: FaultClass) -> Vec<&'static FaultKind> {
-        STAND_INS
+    fn milder_kinds(&self, class: FaultClass) -> Vec<&'static FaultKind> {
+        MILDER_KINDS
             .into_iter()
             .filter(|kind| {
                 FaultClass::of(kind.name) == Some(class) && self.kinds.contains(&kind.name)
@@ -92,37 +95,40 @@ impl Baseline {
     }
 }
 
-/// A change of the failed run.
+/// Describes an experiment by how it differs from the failed run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Variant {
-    /// A step of another class gets the strongest of these that its class includes, or is left out.
+pub(crate) struct RunVariant {
+    /// The fault classes to keep. A step of another class is weakened to the strongest kept class
+    /// that its own class includes, or else dropped.
     pub(super) faults: BTreeSet<FaultClass>,
-    /// The one setting or option that differs, as `NAME=VALUE`.
+    /// The one setting or option that differs from the failed run, as `NAME=VALUE`.
     pub(super) setting: Option<String>,
 }
 
-/// A setting or an unusual option of the failed run. The texts are `NAME=VALUE`.
+/// A setting or an unusual option of the failed run, with the values that experiments can give it.
 pub(super) struct VariedSetting {
+    /// The value in the failed run, as `NAME=VALUE`.
     pub(super) own: String,
-    /// The other values that may be tried.
+    /// The other values that experiments may try, each as `NAME=VALUE`.
     pub(super) others: Vec<String>,
-    /// Number of all its values. An option is either usual or not.
+    /// Number of values that the setting has, allowed or not. An option counts as having two: usual
+    /// and unusual.
     pub(super) values: usize,
 }
 
-/// The variants of one failed run.
+/// Generates the [`RunVariant`]s of one failed run, and the options of their runs.
 pub(super) struct Variations {
     pub(super) spec: RunSpec,
-    pub(super) baseline: Baseline,
+    pub(super) baseline: ExperimentSpace,
 }
 
-/// The options of a run that has ended, and its steps that had a part.
-struct Recorded {
+/// The options of a finished run, and the steps that took part in it.
+struct RecordedPlan {
     spec: RunSpec,
     begun: Vec<BegunStep>,
 }
 
-fn recorded(run: &Path) -> anyhow::Result<Recorded> {
+fn recorded(run: &Path) -> anyhow::Result<RecordedPlan> {
     let path = run.join(scenario::FILE);
     let written = Scenario::read(&path)?;
     let mut spec = moved::followed_from(RunSpec::with_steps_of(&written)?, &written.options, &path);
@@ -131,12 +137,13 @@ fn recorded(run: &Path) -> anyhow::Result<Recorded> {
         spec.setup = setup;
     }
     let begun = begun_steps(&spec, &faults_of(run)?);
-    Ok(Recorded { spec, begun })
+    Ok(RecordedPlan { spec, begun })
 }
 
-/// The sealed run in this folder for the real world, with its faults at the times of their events.
+/// Converts the simulated run in the folder `run` to a real run. A fault that waited for an event
+/// is injected at the time at which that event came. `attempt` varies the seed.
 pub(crate) fn in_real_world(run: &Path, attempt: u32) -> anyhow::Result<RunSpec> {
-    let Recorded { spec, begun } = recorded(run)?;
+    let RecordedPlan { spec, begun } = recorded(run)?;
     let seed = spec.seed.unwrap_or_default().wrapping_add(attempt.into());
     // The node of an event cannot be named, so each attempt draws a node.
     let timed = begun.iter().map(BegunStep::timed).map(|step| Step {
@@ -148,15 +155,16 @@ pub(crate) fn in_real_world(run: &Path, attempt: u32) -> anyhow::Result<RunSpec>
 }
 
 impl Variations {
-    pub(super) fn new(run: &Path, baseline: &Baseline) -> anyhow::Result<Variations> {
-        let Recorded { spec, begun } = recorded(run)?;
+    pub(super) fn new(run: &Path, baseline: &ExperimentSpace) -> anyhow::Result<Variations> {
+        let RecordedPlan { spec, begun } = recorded(run)?;
         Ok(Variations {
             spec: spec.steps(begun.into_iter().map(|begun| begun.step).collect()),
             baseline: baseline.clone(),
         })
     }
 
-    /// Smaller runs that may have this failure of its run too, in the order in which to try them.
+    /// Smaller runs that may also show `failure` of the run in the folder `run`, in the order in
+    /// which to try them.
     pub(super) fn smaller(
         &self,
         run: &Path,
@@ -194,7 +202,8 @@ impl Variations {
         Ok(FailingPlan { spec: &self.spec, suspects }.shortlist(&hints, may_simulate))
     }
 
-    /// The step on the nodes that it has hit; none if it cannot name them.
+    /// Rewrites `step` to target the nodes that it hit according to `record`, such as `kill n2` for
+    /// `kill leader`. `None` if the step cannot name its nodes, or hit all of them.
     fn pinned(&self, step: &Step, record: &FaultRecord) -> Option<Step> {
         let mut fault =
             step.spec().ok().filter(|it| it.trigger().is_none() && !it.kind.needs_adapter())?;
@@ -206,54 +215,65 @@ impl Variations {
         possible_steps(vec![step.with_fault(&fault)], &self.spec).pop().filter(|_| is_choice)
     }
 
-    /// The whole run under the disk model ext4; none if it has that model.
-    pub(super) fn under_ext4(&self) -> Option<Variant> {
+    /// The variant with all faults and the disk model `ext4`. `None` unless the failed run used the
+    /// model `posix`.
+    pub(super) fn under_ext4(&self) -> Option<RunVariant> {
         let setting = Some("--disk-model=ext4".to_owned());
         (self.spec.disk_model == Some(DiskModel::Posix))
-            .then(|| Variant { setting, ..self.whole() })
+            .then(|| RunVariant { setting, ..self.whole() })
     }
 
-    /// The run as it is.
-    pub(super) fn whole(&self) -> Variant {
-        Variant { faults: self.spec.steps.iter().filter_map(Step::class).collect(), setting: None }
+    /// The variant that changes nothing about the failed run.
+    pub(super) fn whole(&self) -> RunVariant {
+        RunVariant {
+            faults: self.spec.steps.iter().filter_map(Step::class).collect(),
+            setting: None,
+        }
     }
 
-    /// The next smaller variants: without faults, without one class, and with one class made milder.
-    pub(super) fn reductions(&self, variant: &Variant) -> Vec<Variant> {
+    /// The variants one step smaller than `variant`: without any fault, without one class, and with
+    /// one class replaced by a milder class.
+    pub(super) fn reductions(&self, variant: &RunVariant) -> Vec<RunVariant> {
         let classes = || variant.faults.iter().rev().copied();
         let milder = classes().filter_map(|class| {
             let mut less = self.without(variant, class).faults;
-            less.insert(self.forms(class).nth(1)?);
+            less.insert(self.class_and_milder(class).nth(1)?);
             Some(self.with_only(&less))
         });
-        let all = [Variant::default()]
+        let all = [RunVariant::default()]
             .into_iter()
             .chain(classes().map(|class| self.without(variant, class)))
             .chain(milder);
         all.filter(|less| less != variant).collect()
     }
 
-    pub(super) fn without(&self, variant: &Variant, class: FaultClass) -> Variant {
+    pub(super) fn without(&self, variant: &RunVariant, class: FaultClass) -> RunVariant {
         self.with_only(&(&variant.faults - &BTreeSet::from([class])))
     }
 
-    /// Names only the classes that its steps really get, so that equal runs are equal variants.
-    fn with_only(&self, kept: &BTreeSet<FaultClass>) -> Variant {
-        Variant {
-            faults: self.spec.steps.iter().filter_map(|step| self.form_in(step, kept)).collect(),
+    /// The variant that keeps the classes `kept`. Classes that no step would get are omitted, so
+    /// that equal runs have equal variants.
+    fn with_only(&self, kept: &BTreeSet<FaultClass>) -> RunVariant {
+        RunVariant {
+            faults: self
+                .spec
+                .steps
+                .iter()
+                .filter_map(|step| self.class_in_variant(step, kept))
+                .collect(),
             setting: None,
         }
     }
 
-    /// A class, and the milder classes that can stand in its place.
-    fn forms(&self, class: FaultClass) -> impl Iterator<Item = FaultClass> {
+    /// `class`, followed by the milder classes for which an allowed kind of fault can replace it.
+    fn class_and_milder(&self, class: FaultClass) -> impl Iterator<Item = FaultClass> {
         class
             .and_milder()
-            .filter(move |form| *form == class || !self.baseline.stand_ins(*form).is_empty())
+            .filter(move |form| *form == class || !self.baseline.milder_kinds(*form).is_empty())
     }
 
-    fn form_in(&self, step: &Step, kept: &BTreeSet<FaultClass>) -> Option<FaultClass> {
-        self.forms(step.class()?).find(|form| kept.contains(form))
+    fn class_in_variant(&self, step: &Step, kept: &BTreeSet<FaultClass>) -> Option<FaultClass> {
+        self.class_and_milder(step.class()?).find(|form| kept.contains(form))
     }
 
     pub(super) fn settings(&self) -> Vec<VariedSetting> {
@@ -279,14 +299,14 @@ impl Variations {
         own.chain(unusual_options(&self.spec)).map(varied).collect()
     }
 
-    /// The run of a variant. Its first attempt has the seed of the failed run.
-    pub(super) fn spec(&self, variant: &Variant, attempt: usize) -> RunSpec {
+    /// The options for run number `attempt` of `variant`. Attempt 0 has the seed of the failed run.
+    pub(super) fn spec(&self, variant: &RunVariant, attempt: usize) -> RunSpec {
         let mut steps = Vec::new();
         let mut lacks_step_before = false;
         for step in &self.spec.steps {
-            let varied = self.form_in(step, &variant.faults).and_then(|form| match form {
+            let varied = self.class_in_variant(step, &variant.faults).and_then(|form| match form {
                 form if Some(form) == step.class() => Some(step.clone()),
-                form => self.in_form(step, form, attempt),
+                form => self.weakened_step(step, form, attempt),
             });
             let is_left_out = varied.is_none();
             steps.extend(varied.map(|step| {
@@ -313,9 +333,10 @@ impl Variations {
         )
     }
 
-    /// A step of a milder class at the same time and on the same nodes. Its kinds take turns.
-    fn in_form(&self, step: &Step, form: FaultClass, attempt: usize) -> Option<Step> {
-        let kinds = self.baseline.stand_ins(form);
+    /// Replaces `step` with a fault of the milder class `form`, at the same time and on the same
+    /// nodes. Successive attempts use different kinds of that class.
+    fn weakened_step(&self, step: &Step, form: FaultClass, attempt: usize) -> Option<Step> {
+        let kinds = self.baseline.milder_kinds(form);
         let length =
             if form == FaultClass::Outage { step.length.max(OUTAGE_MIN) } else { step.length };
         let length = length.min(self.spec.time_limit.saturating_sub(step.at));
@@ -327,13 +348,14 @@ impl Variations {
     }
 }
 
-/// A step on a random node, if its target depended on the step before it. That step may have moved the
-/// leader, so further attempts try other nodes too.
+/// Points `step` at a random node if its target depended on the preceding step, which was dropped.
+/// That holds for the target `same`, and from the second attempt on for `leader`, because the
+/// dropped step may have moved the leader. `None` if the step can stay as it is.
 fn retargeted(step: &Step, attempt: usize) -> Option<Step> {
     let mut fault = step.spec().ok()?;
     let has_leader = matches!(&fault.target, Target::Role(role) if role == "leader");
     let is_relative = fault.target == Target::Same
-        || has_leader && attempt > 0 && STAND_INS.contains(&fault.kind);
+        || has_leader && attempt > 0 && MILDER_KINDS.contains(&fault.kind);
     fault.target = Target::Role("one".to_owned());
     is_relative.then(|| Step { seed: None, ..step.with_fault(&fault) })
 }

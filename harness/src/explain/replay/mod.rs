@@ -90,7 +90,7 @@ pub(crate) fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> any
                 break;
             }
             pool.cancel(cancel_signal(&again))?;
-            return Err(run.not_made().into());
+            return Err(run.no_results_error().into());
         };
         let lines = differences(
             &RunOutcome {

@@ -4,18 +4,18 @@
 //! RUN/scenario.toml ──> candidates (fewer steps, shorter, fewer nodes, keys, clients, operations)
 //!                           │ each run a few times, until it fails once
 //!                           v
-//!                       the smallest that failed ── run again ──> reproduction rate, RUN/shrunk.toml
+//!                       the smallest that failed ── run again ──> failure rate, RUN/shrunk.toml
 //! ```
 //!
 //! Runs in real time are never exactly the same, so a candidate may succeed by chance. It is
 //! therefore run several times before it is rejected, and the failure rate of the result is
 //! measured and reported.
 //!
-//! In a sealed world a candidate always ends in the same way, so each try has another seed. The result
-//! is exactly the last scenario that failed, with its seed, and therefore fails every time.
+//! A simulated candidate always ends in the same way, so each try has another seed. The result is
+//! exactly the last scenario that failed, with its seed, and therefore fails every time.
 //!
-//! Free cores run the tries and candidates that come next if the current try does not fail. They are
-//! dropped otherwise, so the result of a sealed run does not depend on the number of jobs.
+//! Free cores run the tries and candidates that come next if the current try does not fail. They
+//! are dropped otherwise, so the result of a simulated run does not depend on the number of jobs.
 
 mod runner;
 
@@ -33,8 +33,8 @@ use serde::{Deserialize, Serialize};
 
 use workloads::plural::counted;
 
-use self::runner::{Broken, Limits, Reproduction, Runs};
-use super::Progress;
+use self::runner::{CandidateRunner, Reproduction, ShrinkLimits, StopReason};
+use super::Verbosity;
 use super::candidates::FailureHints;
 use super::rerun::{self, Rerun, RerunOptions};
 use crate::executor::child_runs::ChildRuns;
@@ -52,24 +52,25 @@ use crate::scenario::Rate;
 use crate::usage::{BadUsage, duration, with_defaults};
 
 /// Share of the budget that is reserved for measuring how often the result fails.
-const KEPT: f64 = 0.15;
-/// The folder with all its runs, in that of the run.
+const MEASURING_SHARE: f64 = 0.15;
+/// The subfolder of the failed run that holds all runs of `shrink`.
 const FOLDER: &str = "shrink";
-/// The folder with the runs of the smallest scenario, in that one.
+/// The subfolder of [`FOLDER`] that holds the runs of the smallest scenario.
 const RESULT: &str = "result";
 
-/// The progress of the search.
+/// How far the search for a smaller scenario got.
 #[derive(Debug, Clone, Copy)]
-struct Searched {
-    /// Numbers of candidates.
+struct CandidateCounts {
+    /// Number of candidates that failed, or passed in every try.
     decided: u32,
     undecided: u32,
-    /// Whether the budget or the user ended it.
+    /// Whether the time budget or the user ended the search before all candidates were tried.
     ended_early: bool,
 }
 
-impl Searched {
-    /// Its job is done if the result failed again, unless no candidate could be decided.
+impl CandidateCounts {
+    /// The exit status of `shrink`: success if the smallest scenario failed again, unless
+    /// candidates were left and none of them could be decided.
     fn tally(self, result: Reproduction) -> Tally {
         let left_out = self.undecided > 0 || self.ended_early;
         let is_done = result.failed > 0 && (self.decided > 0 || !left_out);
@@ -77,7 +78,7 @@ impl Searched {
     }
 
     fn text(self) -> String {
-        let Searched { decided, undecided, ended_early } = self;
+        let CandidateCounts { decided, undecided, ended_early } = self;
         let mut text = format!("{decided} decided, {undecided} undecided");
         if ended_early {
             text.push_str(", the others not tried");
@@ -114,17 +115,18 @@ pub struct ShrinkSpec {
 
 /// The defect that a smaller run must still show.
 #[derive(Debug, Clone)]
-pub(crate) struct Goal {
-    /// A group of failures. A smaller run must have the first.
+pub(crate) struct ShrinkTarget {
+    /// The signatures of a group of failures. A smaller run must have the first, which is the
+    /// primary failure.
     pub(crate) failures: Vec<Signature>,
     pub(crate) accepted: crate::acceptance::Accepted,
-    /// The faults that it is known to need, so that no run without them is tried.
+    /// The faults that the failure is known to need, so that no run without them is tried.
     pub(crate) needs: FaultsAndSettings,
 }
 
-/// The result of shrinking a finding.
-pub(crate) struct Smaller {
-    /// The folder of the smallest run that failed; none if no smaller one did.
+/// The result of [`shrink_finding`].
+pub(crate) struct ShrunkFinding {
+    /// The folder of the smallest run that failed; `None` if no candidate failed.
     pub(crate) run: Option<PathBuf>,
     /// Whether every candidate was tried.
     pub(crate) is_complete: bool,
@@ -141,15 +143,16 @@ impl ShrinkSpec {
 #[derive(Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Shrunk {
-    /// The exit code of the command line: 0 if the result has failed again, and a candidate was decided.
+    /// The exit code of the command line: 0 if the result has failed again, and a candidate was
+    /// decided.
     pub exit_code: i32,
-    /// Its file, for [`RunSpec::from_scenario`].
+    /// The file of the smallest scenario, for [`RunSpec::from_scenario`].
     pub scenario: PathBuf,
-    /// The folder of a run of it that has failed in the same way.
+    /// The folder of a run of the smallest scenario that showed the original failure.
     pub run: Option<PathBuf>,
-    /// Number of runs of it.
+    /// Number of runs of the smallest scenario that measured how often it fails.
     pub runs: usize,
-    /// Number of those that failed so.
+    /// Number of the `runs` that showed the original failure.
     pub failed: usize,
     /// The lines that the command line prints.
     pub summary: String,
@@ -157,40 +160,41 @@ pub struct Shrunk {
     pub(crate) tally: Tally,
 }
 
-/// A search for a smaller scenario that has ended.
-struct Ended {
+/// The outcome of a finished search for a smaller scenario.
+struct ShrinkOutcome {
     original: RunSpec,
     smallest: RunSpec,
-    /// The folder of the run of `smallest`, unless that is the given one.
+    /// The folder of the run of `smallest`. `None` if no candidate failed.
     run: Option<PathBuf>,
     oracle: Oracle,
-    searched: Searched,
-    /// Number of runs.
+    searched: CandidateCounts,
+    /// Number of runs of all candidates together.
     made: u32,
-    limits: Limits,
+    limits: ShrinkLimits,
     _lock: FolderLock,
 }
 
-/// Runs the candidates for this share of the budget.
+/// Searches for a smaller scenario, using the fraction `share` of the time budget.
 fn search(
     runs: &ChildRuns,
     spec: &ShrinkSpec,
     share: f64,
-    goal: &Goal,
-    progress: Progress,
-) -> anyhow::Result<Ended> {
+    goal: &ShrinkTarget,
+    progress: Verbosity,
+) -> anyhow::Result<ShrinkOutcome> {
     let deadline = Instant::now() + spec.budget.mul_f64(share);
     let Rerun { spec: original, jobs, .. } = spec.rerun.open(&spec.run)?;
     let failure = goal.failures.first().and_then(|lead| detection::find(&spec.run, lead));
     let failure = failure.ok_or_else(|| BadUsage(nothing_to_shrink(&spec.run)))?;
     let lock = FolderLock::create(&spec.run.join(FOLDER))?;
-    let limits = Limits { jobs, tries: spec.tries, deadline };
+    let limits = ShrinkLimits { jobs, tries: spec.tries, deadline };
     let oracle = Oracle {
         wanted: vec![failure.signature.clone()],
         accepted: goal.accepted.clone(),
         faults: FaultEffects::Required,
     };
-    let mut tried = Runs::new(runs, candidates(&spec.run), limits, oracle.clone(), progress);
+    let mut tried =
+        CandidateRunner::new(runs, candidates(&spec.run), limits, oracle.clone(), progress);
     // Without time for a rate, the last candidate that failed is the result.
     tried.keeps_data = share >= 1.0;
     let steps = counted(original.steps.len() as u64, "step");
@@ -203,15 +207,15 @@ fn search(
     let start = original.clone().steps(begun.into_iter().map(|begun| begun.step).collect());
     let hints = FailureHints { ended: failed_at, last_step, workload, ..FailureHints::default() };
     tried.search(&start, &hints, &goal.needs);
-    let searched = Searched {
+    let searched = CandidateCounts {
         decided: tried.decided,
         undecided: tried.undecided,
-        ended_early: tried.broken.is_some(),
+        ended_early: tried.stop_reason.is_some(),
     };
-    if let Some(Broken::Failed(error)) = tried.broken {
+    if let Some(StopReason::Failed(error)) = tried.stop_reason {
         return Err(error).context("make a run");
     }
-    Ok(Ended {
+    Ok(ShrinkOutcome {
         original,
         smallest: tried.smallest.take().unwrap_or(start),
         run: tried.last_failed.take(),
@@ -231,9 +235,9 @@ fn candidates(run: &Path) -> PathBuf {
 pub(crate) fn shrink_finding(
     runs: &ChildRuns,
     spec: &ShrinkSpec,
-    goal: &Goal,
-) -> anyhow::Result<Smaller> {
-    let ended = search(runs, spec, 1.0, goal, Progress::Silent);
+    goal: &ShrinkTarget,
+) -> anyhow::Result<ShrunkFinding> {
+    let ended = search(runs, spec, 1.0, goal, Verbosity::Silent);
     let smaller = ended.and_then(|ended| {
         let kept = ended.run.map(|smallest| -> anyhow::Result<PathBuf> {
             let result = spec.run.canonicalize()?.join(FOLDER).join(RESULT);
@@ -241,7 +245,7 @@ pub(crate) fn shrink_finding(
             std::fs::rename(smallest, &result)?;
             Ok(result)
         });
-        Ok(Smaller { run: kept.transpose()?, is_complete: !ended.searched.ended_early })
+        Ok(ShrunkFinding { run: kept.transpose()?, is_complete: !ended.searched.ended_early })
     });
     // The user may delete a folder that is left.
     let _ = std::fs::remove_dir_all(candidates(&spec.run));
@@ -252,24 +256,25 @@ pub(crate) fn shrink_finding(
 pub(crate) fn shrink(
     runs: &ChildRuns,
     spec: &ShrinkSpec,
-    progress: Progress,
+    progress: Verbosity,
 ) -> anyhow::Result<Shrunk> {
     let deadline = Instant::now() + spec.budget;
     let accepted = rerun::accepted(&spec.run)?;
     let failures = grouping::first_group(&spec.run, &accepted)?
         .map(|group| group.signatures())
         .unwrap_or_default();
-    let goal = Goal { failures, accepted, needs: FaultsAndSettings::default() };
-    let Ended { original, smallest, run, oracle, searched, made, limits, _lock } =
-        search(runs, spec, 1.0 - KEPT, &goal, progress)?;
-    let limits = Limits { deadline, ..limits };
-    let mut judge = Runs::new(runs, spec.run.join(FOLDER).join(RESULT), limits, oracle, progress);
+    let goal = ShrinkTarget { failures, accepted, needs: FaultsAndSettings::default() };
+    let ShrinkOutcome { original, smallest, run, oracle, searched, made, limits, _lock } =
+        search(runs, spec, 1.0 - MEASURING_SHARE, &goal, progress)?;
+    let limits = ShrinkLimits { deadline, ..limits };
+    let mut judge =
+        CandidateRunner::new(runs, spec.run.join(FOLDER).join(RESULT), limits, oracle, progress);
     let result = judge.rate(&smallest, spec.runs);
     let path = spec.output.clone().unwrap_or_else(|| spec.run.join("shrunk.toml"));
     let mut scenario = match judge.first_failed.as_ref().or(run.as_ref()) {
         Some(failed) => {
             let mut test = KeptTest::of_run(failed, &goal.failures)?;
-            // A sealed run fails every time with its own seed, which says nothing about others.
+            // A simulated run fails every time with its own seed, which says nothing about others.
             let rate = Rate {
                 failed: result.failed as u32,
                 runs: (result.runs - result.undecided) as u32,
@@ -286,7 +291,7 @@ pub(crate) fn shrink(
         result.runs
     );
     scenario.write(&kept_files::path_on_machine(&path))?;
-    if let Some(Broken::Failed(error)) = judge.broken.take() {
+    if let Some(StopReason::Failed(error)) = judge.stop_reason.take() {
         return Err(error).context("make a run");
     }
     let mut tally = searched.tally(result);
@@ -301,7 +306,15 @@ pub(crate) fn shrink(
         };
     Ok(Shrunk {
         exit_code: tally.exit_code(),
-        summary: told(&original, &smallest, searched, result, made + judge.made(), &path, again),
+        summary: summary_text(
+            &original,
+            &smallest,
+            searched,
+            result,
+            made + judge.made(),
+            &path,
+            again,
+        ),
         scenario: path,
         run: judge.first_failed.take(),
         runs: result.runs,
@@ -319,10 +332,10 @@ fn nothing_to_shrink(run: &Path) -> String {
     )
 }
 
-fn told(
+fn summary_text(
     from: &RunSpec,
     to: &RunSpec,
-    searched: Searched,
+    searched: CandidateCounts,
     Reproduction { runs, failed, undecided }: Reproduction,
     made: u32,
     path: &Path,
@@ -374,18 +387,21 @@ mod tests {
     #[test]
     fn success_needs_a_decided_candidate_and_a_result_that_fails_again() {
         let fails = Reproduction { runs: 5, failed: 1, undecided: 0 };
-        let whole = Searched { decided: 4, undecided: 0, ended_early: false };
+        let whole = CandidateCounts { decided: 4, undecided: 0, ended_early: false };
         assert_eq!(whole.tally(fails).exit_code(), exit_code::VALID);
         assert_eq!(whole.text(), "4 decided, 0 undecided");
         assert_eq!(
             whole.tally(Reproduction { failed: 0, ..fails }).exit_code(),
             exit_code::UNKNOWN
         );
-        for part in [Searched { undecided: 1, ..whole }, Searched { ended_early: true, ..whole }] {
+        for part in [
+            CandidateCounts { undecided: 1, ..whole },
+            CandidateCounts { ended_early: true, ..whole },
+        ] {
             assert_eq!(part.tally(fails).exit_code(), exit_code::VALID);
             assert!(part.text().ends_with("a smaller scenario may fail too"));
             assert_eq!(
-                Searched { decided: 0, ..part }.tally(fails).exit_code(),
+                CandidateCounts { decided: 0, ..part }.tally(fails).exit_code(),
                 exit_code::UNKNOWN
             );
         }

@@ -1,4 +1,4 @@
-//! Tests whether candidates fail, by running them.
+//! Executes the candidates of `shrink` in child processes, to learn which of them still fail.
 
 use std::collections::HashMap;
 use std::io;
@@ -10,24 +10,24 @@ use report::exit_code::Exit;
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::jobs::expected;
 use crate::executor::pool::{Pool, Request, cancel_signal};
-use crate::explain::Progress;
+use crate::explain::Verbosity;
 use crate::explain::candidates::{CandidateTest, FailureHints, minimise};
 use crate::explain::oracle::{Oracle, OracleAnswer};
 use crate::failure::FaultsAndSettings;
 use crate::run::RunSpec;
 use crate::scenario::Step;
 
-/// The reason of a candidate that is no possible run.
+/// The reason that is recorded for a candidate whose options the harness refuses as bad usage.
 const REFUSED: &str = "the run was refused";
-/// Most candidates that are prepared at once.
-const OPEN_MAX: usize = 64;
+/// Maximum number of untested candidates that are generated in advance.
+const LOOKAHEAD_MAX: usize = 64;
 
-/// The budget.
+/// The resources that shrinking may use.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Limits {
+pub(super) struct ShrinkLimits {
     /// Number of concurrent runs.
     pub(super) jobs: usize,
-    /// Number of runs before a candidate is rejected.
+    /// Number of runs without the failure after which a candidate is rejected.
     pub(super) tries: u32,
     /// Time after which no run is started.
     pub(super) deadline: Instant,
@@ -37,9 +37,9 @@ pub(super) struct Limits {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Reproduction {
     pub(super) runs: usize,
-    /// Runs with the failure that is shrunk.
+    /// Number of runs that showed the failure which is being shrunk.
     pub(super) failed: usize,
-    /// Runs that were undecided, or failed in another way.
+    /// Number of runs that were inconclusive, or showed another failure.
     pub(super) undecided: usize,
 }
 
@@ -53,26 +53,29 @@ impl Reproduction {
 }
 
 /// Runs candidates in child processes.
-pub(super) struct Runs<'a> {
-    /// Each run has its scenario as its tag.
+pub(super) struct CandidateRunner<'a> {
+    /// The running candidates. Each run is tagged with its options.
     pool: Pool<'a, RunSpec>,
     /// Folder for candidates and their runs.
     folder: PathBuf,
-    limits: Limits,
+    limits: ShrinkLimits,
     oracle: Oracle,
-    progress: Progress,
+    progress: Verbosity,
+    /// Whether each tested candidate failed, by its [`key`].
     answers: HashMap<String, bool>,
     /// Whether the data of the nodes stays in the folders of failed runs.
     pub(super) keeps_data: bool,
     /// The folders of the first and of the last run that failed.
     pub(super) first_failed: Option<PathBuf>,
     pub(super) last_failed: Option<PathBuf>,
-    /// Numbers of runs that were counted, and that were started. Cancelled runs are in neither.
+    /// Number of runs whose outcome was used. Cancelled runs are not counted.
     made: u32,
+    /// Number of runs that were started and not cancelled. Numbers the folders of the runs.
     started: u32,
     /// Number of candidates that failed, or were valid in every try.
     pub(super) decided: u32,
-    /// Number of the other candidates. Nothing shows that what they left out is needed.
+    /// Number of candidates that never failed, but had inconclusive runs. What such a candidate
+    /// dropped may or may not be needed.
     pub(super) undecided: u32,
     /// The last candidate that failed, as it was run.
     pub(super) smallest: Option<RunSpec>,
@@ -80,31 +83,31 @@ pub(super) struct Runs<'a> {
     took: Duration,
     /// Whether a run was not started because it would end after the deadline.
     is_late: bool,
-    /// The reason why no further runs are made, if there is one.
-    pub(super) broken: Option<Broken>,
+    /// Why no further runs are started, once that is so.
+    pub(super) stop_reason: Option<StopReason>,
 }
 
-/// A reason to make no further runs.
+/// A reason to start no further runs.
 #[derive(Debug)]
-pub(super) enum Broken {
-    /// The budget is spent.
+pub(super) enum StopReason {
+    /// The time budget is used up.
     OutOfTime,
     /// The user stopped the command.
     Stopped,
-    /// The harness failed.
+    /// The harness could not start a run, or wait for one.
     Failed(io::Error),
 }
 
-impl<'a> Runs<'a> {
+impl<'a> CandidateRunner<'a> {
     pub(super) fn new(
         runs: &'a ChildRuns,
         folder: PathBuf,
-        limits: Limits,
+        limits: ShrinkLimits,
         oracle: Oracle,
-        progress: Progress,
-    ) -> Runs<'a> {
+        progress: Verbosity,
+    ) -> CandidateRunner<'a> {
         let answers = HashMap::new();
-        Runs {
+        CandidateRunner {
             pool: Pool::new(runs, limits.jobs),
             folder,
             limits,
@@ -121,7 +124,7 @@ impl<'a> Runs<'a> {
             smallest: None,
             took: Duration::ZERO,
             is_late: false,
-            broken: None,
+            stop_reason: None,
         }
     }
 
@@ -130,7 +133,7 @@ impl<'a> Runs<'a> {
         self.made
     }
 
-    /// Runs a candidate `times` times, or until no run can be made.
+    /// Measures how often `candidate` fails in `times` runs, or in fewer if the time runs out.
     pub(super) fn rate(&mut self, candidate: &RunSpec, times: u32) -> Reproduction {
         let mut waiting = std::iter::repeat_n(candidate, times as usize).cloned();
         let ended = (0..times).map_while(|_| self.next(&mut waiting));
@@ -139,14 +142,14 @@ impl<'a> Runs<'a> {
         Reproduction::count(&outcomes)
     }
 
-    /// Runs the candidates of [`minimise`], until none is left or no run can be made.
+    /// Runs the candidates of [`minimise`], until none is left or no further run can be started.
     pub(super) fn search(
         &mut self,
         start: &RunSpec,
         failure: &FailureHints,
         needs: &FaultsAndSettings,
     ) {
-        while self.broken.is_none() {
+        while self.stop_reason.is_none() {
             let open = Forecast::open(&self.answers, start, failure, needs);
             let Some((_, first)) = open.first() else { break };
             let seed = self.smallest.as_ref().unwrap_or(first).seed.unwrap_or_default();
@@ -155,7 +158,7 @@ impl<'a> Runs<'a> {
                 tries.clone().map(move |number| with_seed(candidate, seed.wrapping_add(number)))
             });
             for (what, candidate) in &open {
-                if self.fails(what, candidate, &mut waiting) || self.broken.is_some() {
+                if self.fails(what, candidate, &mut waiting) || self.stop_reason.is_some() {
                     break;
                 }
             }
@@ -163,8 +166,8 @@ impl<'a> Runs<'a> {
         }
     }
 
-    /// Whether a try of the candidate fails. Its tries are the next runs of the pool, and then of
-    /// `waiting`.
+    /// Whether any try of `candidate` fails. The tries must be the next runs in the pool, followed
+    /// by those in `waiting`.
     fn fails(
         &mut self,
         what: &str,
@@ -202,7 +205,8 @@ impl<'a> Runs<'a> {
         fails
     }
 
-    /// Waits for the next run. None if it was not run to its end, and `broken` has the reason.
+    /// Waits for the next run, and refills the pool from `waiting`. Returns `None`, and sets
+    /// `stop_reason`, if no run was completed.
     fn next(
         &mut self,
         waiting: &mut impl Iterator<Item = RunSpec>,
@@ -220,7 +224,7 @@ impl<'a> Runs<'a> {
             let request = Request::with_scenario(&candidate, String::new(), &out)?;
             Ok(Some((candidate, request)))
         };
-        self.broken = Some(match self.pool.next_in_order(request) {
+        self.stop_reason = Some(match self.pool.next_in_order(request) {
             Ok(Some((candidate, run))) => {
                 self.made += 1;
                 self.took = run.took;
@@ -243,11 +247,11 @@ impl<'a> Runs<'a> {
                 if !run.interrupted {
                     return Some((candidate, outcome));
                 }
-                Broken::Stopped
+                StopReason::Stopped
             }
-            Ok(None) if self.pool.is_stopped() => Broken::Stopped,
-            Ok(None) => Broken::OutOfTime,
-            Err(error) => Broken::Failed(error),
+            Ok(None) if self.pool.is_stopped() => StopReason::Stopped,
+            Ok(None) => StopReason::OutOfTime,
+            Err(error) => StopReason::Failed(error),
         });
         None
     }
@@ -257,15 +261,16 @@ impl<'a> Runs<'a> {
         self.started = self.made;
         self.is_late = false;
         if let Err(error) = self.pool.cancel(cancel_signal(spec)) {
-            self.broken = Some(Broken::Failed(error));
+            self.stop_reason = Some(StopReason::Failed(error));
         }
     }
 }
 
-/// An oracle that knows the answers so far, and assumes that no other candidate fails.
+/// Predicts the next candidates of [`minimise`], so that they can run in parallel: replays the
+/// known answers, and assumes that no other candidate fails.
 struct Forecast<'a> {
     answers: &'a HashMap<String, bool>,
-    /// A candidate without these faults cannot fail.
+    /// The faults that the failure is known to need. A candidate without them is not run.
     needs: &'a FaultsAndSettings,
     open: Vec<(String, RunSpec)>,
 }
@@ -290,7 +295,7 @@ impl CandidateTest for Forecast<'_> {
             faults: candidate.steps.iter().filter_map(Step::class).collect(),
             ..FaultsAndSettings::default()
         };
-        if self.open.len() == OPEN_MAX || !has.meet_faults(&self.needs.faults) {
+        if self.open.len() == LOOKAHEAD_MAX || !has.meet_faults(&self.needs.faults) {
             return false;
         }
         let known = self.answers.get(&key(candidate)).copied();
@@ -301,7 +306,8 @@ impl CandidateTest for Forecast<'_> {
     }
 }
 
-/// A try of a candidate. Only in a sealed world does it need a seed of its own to differ.
+/// The options for one try of `candidate`. Only a simulated run gets `seed`, because real runs
+/// differ from each other anyway.
 fn with_seed(candidate: &RunSpec, seed: u64) -> RunSpec {
     let mut tried = candidate.clone();
     if candidate.is_sealed() {
@@ -321,7 +327,7 @@ fn remove_data(folder: &Path) {
     }
 }
 
-/// The text by which the answer about a candidate is found again.
+/// The key under which the answer for `candidate` is cached: the text of its scenario.
 fn key(candidate: &RunSpec) -> String {
     candidate.to_scenario(String::new()).text()
 }
@@ -370,7 +376,7 @@ mod tests {
                 &FaultsAndSettings::default()
             )
             .len(),
-            OPEN_MAX
+            LOOKAHEAD_MAX
         );
         while let open @ [_, ..] = &Forecast::open(
             &answers,

@@ -94,7 +94,7 @@ pub(crate) fn gather(
 }
 
 fn records(replay: &ChildRun) -> anyhow::Result<(&Path, Observed)> {
-    let folder = replay.judged_folder()?;
+    let folder = replay.folder_with_results()?;
     Ok((folder, sealed_world::observed(folder)?))
 }
 

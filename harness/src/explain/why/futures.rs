@@ -18,7 +18,7 @@ use super::{FOLDER, contrast};
 use crate::executor::file_tree::empty_folder;
 use crate::executor::pool::{ChildRun, Pool, Request};
 use crate::explain::oracle::{Oracle, OracleAnswer};
-use crate::explain::{Progress, trace};
+use crate::explain::{Verbosity, trace};
 use crate::run::RunSpec;
 use crate::run::sealed_world::{self, Observation};
 
@@ -43,7 +43,7 @@ pub(super) struct Futures<'a> {
     pub(super) folder: &'a Path,
     /// The run, from its scenario.
     pub(super) spec: RunSpec,
-    pub(super) progress: Progress,
+    pub(super) progress: Verbosity,
     /// Number of futures of a moment.
     pub(super) count: u32,
     /// Each run has its folder as its tag.
@@ -111,7 +111,7 @@ impl Futures<'_> {
             if run.interrupted {
                 return self.pool.cancel(Signal::SIGKILL).map(|()| None).map_err(Into::into);
             }
-            let observed = sealed_world::observed(run.judged_folder()?)?;
+            let observed = sealed_world::observed(run.folder_with_results()?)?;
             let outcome = self.oracle.ask(&run.evidence());
             run.remove();
             let Some(names) = &names else {
@@ -192,7 +192,7 @@ impl Futures<'_> {
 
     /// The outcome of a future. Fails if the future does not repeat the run up to its moment.
     fn outcome(&self, at: u64, run: &ChildRun) -> anyhow::Result<OracleAnswer> {
-        let folder = run.judged_folder()?;
+        let folder = run.folder_with_results()?;
         let past = self.original.events.partition_point(|event| event.time < at);
         if !RecordedRun::read(folder)?.events.starts_with(&self.original.events[..past]) {
             bail!(

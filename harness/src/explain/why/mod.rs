@@ -36,7 +36,7 @@ use serde::{Deserialize, Serialize};
 
 use self::bisect::Bounds;
 use self::futures::Futures;
-use super::Progress;
+use super::Verbosity;
 use super::rerun::{self, Rerun, RerunOptions};
 use super::trace::{self, Moment, NO_RETURN};
 use crate::executor::child_runs::ChildRuns;
@@ -116,7 +116,7 @@ impl Explained {
 pub(crate) fn why(
     runs: &ChildRuns,
     spec: &WhySpec,
-    progress: Progress,
+    progress: Verbosity,
 ) -> anyhow::Result<Explained> {
     let deadline = Instant::now() + spec.budget;
     let rerun = spec.rerun.open(&spec.run)?;
@@ -196,7 +196,7 @@ fn run_to_explain(
     runs: &ChildRuns,
     run: &Path,
     rerun: &Rerun,
-    progress: Progress,
+    progress: Verbosity,
 ) -> anyhow::Result<Option<PathBuf>> {
     if rerun.subject.is_none() {
         return Ok(Some(run.to_owned()));
@@ -204,7 +204,7 @@ fn run_to_explain(
     let out = run.join(FOLDER).join("with-adapter");
     let request = Request::with_scenario(&rerun.spec, String::new(), &out)?;
     let Some(again) = Pool::new(runs, 1).one((), request)? else { return Ok(None) };
-    let folder = again.judged_folder()?.to_owned();
+    let folder = again.folder_with_results()?.to_owned();
     progress.note(&format!(
         "with this adapter the run is {}",
         again.evidence_of_history(FaultEffects::Required)

@@ -1,4 +1,5 @@
-//! The words of the nodes and the clients around a violation.
+//! Collects the context of a failure for its bug report: log lines of the nodes, the last client
+//! error, and the changes of leader.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -16,40 +17,42 @@ use crate::failure::{CRASH, Failure};
 use crate::night::usual_lines::UsualLines;
 use crate::run::logs::node_logs;
 
-/// Most last lines, and most rare ones.
+/// Maximum number of distinct lines to show from the end of a node's log.
 const LAST_MAX: usize = 6;
+/// Maximum number of lines in an excerpt of rare log lines.
 const RARE_MAX: usize = 5;
-/// Most changes of leader.
+/// Maximum number of leader changes to list.
 const CHANGES_MAX: usize = 8;
-/// Lines before the one that a crash quotes, unless a traceback begins earlier.
+/// Number of log lines to show before a crash message, unless a stack trace begins earlier.
 const BEFORE_CRASH: usize = 3;
-/// Most characters of a line.
+/// Maximum number of characters to show of a log line or an error.
 const LINE_MAX: usize = 240;
 
-/// Some lines of logs.
+/// A few lines of a log, with a heading, for a bug report.
 pub(super) struct Excerpt {
     pub(super) heading: String,
     pub(super) lines: Vec<String>,
-    /// The position of the line that matters most.
+    /// The position in `lines` of the line to highlight.
     pub(super) marked: Option<usize>,
 }
 
-pub(super) struct Clues {
-    /// The log of the node concerned, and then rare lines of it and of the nodes that faults hit.
+/// What the nodes and the clients reported around a failure.
+pub(super) struct FailureContext {
+    /// The output of a failed test command, the log of the affected node, and unusual log lines.
     pub(super) logs: Vec<Excerpt>,
-    /// The last error that a client got, in a sentence.
+    /// The last error that a client got, with its operation, node and time.
     pub(super) client_error: Option<String>,
-    /// The last changes of leader.
+    /// The last leader changes before the failure, one line each.
     pub(super) leaders: Vec<String>,
 }
 
-impl Clues {
+impl FailureContext {
     pub(super) fn new(
         folder: &Path,
         run: &RecordedRun,
         failure: &Failure,
         usual: &UsualLines,
-    ) -> Clues {
+    ) -> FailureContext {
         let end = failure.span.as_ref().map_or(run.facts.end, |span| span.end);
         let kinds = node_log::kinds(folder, &run.facts, end);
         let begun =
@@ -77,7 +80,7 @@ impl Clues {
             ),
             false => unusual_lines(&kinds, &concerned, usual, last.as_ref()),
         };
-        Clues {
+        FailureContext {
             logs: service_clues::command_output(folder, failure)
                 .into_iter()
                 .chain(last)
@@ -89,7 +92,7 @@ impl Clues {
     }
 }
 
-/// The line that the crash quotes, with the stack before or after it.
+/// The excerpt of the log of `node` around the message of `crash`, including the stack trace.
 fn at_crash(folder: &Path, node: &str, crash: &Failure) -> Option<Excerpt> {
     let mut lines = node_logs::excerpt(folder, crash)?;
     let quoted =
@@ -114,7 +117,8 @@ fn end_of_log(folder: &Path, node: &str) -> Option<Excerpt> {
     Some(Excerpt { heading: format!("The last lines of {node}"), lines, marked })
 }
 
-/// The last lines of a node. A line that is repeated stands once, so that it hides no other line.
+/// The last lines that `node` logged before the failure. A repeated line is shown once with its
+/// count, so that it does not crowd out the others.
 fn last_lines(kinds: &[LineKind], node: &str) -> Option<Excerpt> {
     let own = Vec::from_iter(kinds.iter().filter(|kind| kind.last.node == node));
     let last = own.rchunks(LAST_MAX).next()?;
@@ -132,7 +136,8 @@ fn repeats(times: u64) -> String {
     if times > 1 { format!("  [{times} such lines]") } else { String::new() }
 }
 
-/// The lines that no valid run has, and then the rarest of the other lines. Severe lines come first.
+/// Up to two excerpts: the log lines that no valid run had, and the rarest other lines that are not
+/// already `shown`. Severe lines are preferred.
 fn unusual_lines(
     kinds: &[LineKind],
     concerned: &[String],
@@ -174,7 +179,8 @@ fn unusual_lines(
         .collect()
 }
 
-/// The nodes that claimed to lead, whenever that changed. Empty for a system without a leader.
+/// Lists the last changes, up to the time `end`, in which nodes claimed to be leader. Empty for a
+/// system without a single leader.
 fn leaders(run: &RecordedRun, end: u64) -> Vec<String> {
     let samples = run.facts.roles.iter().filter(|sample| sample.time <= end);
     let mut changes = Vec::from_iter(samples.map(|sample| {
@@ -192,8 +198,9 @@ fn leaders(run: &RecordedRun, end: u64) -> Vec<String> {
     changes[changes.len().saturating_sub(CHANGES_MAX)..].iter().map(line).collect()
 }
 
-/// A wrong answer has its errors before it, and a node that fails has them afterwards. A `cas` that is
-/// refused is no error.
+/// Describes the last client error on `node`, or on any node if that is `None`. For a wrong answer,
+/// only errors up to that answer count; a crash causes its errors afterwards. A refused `cas` is
+/// not an error.
 fn client_error(run: &RecordedRun, node: Option<&String>, failure: &Failure) -> Option<String> {
     let wrong = failure.span.as_ref().filter(|_| !failure.operations().is_empty());
     let end = wrong.map_or(u64::MAX, |span| span.end);

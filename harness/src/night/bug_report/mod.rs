@@ -16,7 +16,7 @@ use report::results::{Results, RunInfo};
 use report::trace::{Row, Trace};
 use report::{disk_losses, files, recorded_run, words};
 
-use self::clues::Clues;
+use self::clues::FailureContext;
 use super::finding::{Finding, Stage};
 use super::findings::Findings;
 use super::judge::Judge;
@@ -68,7 +68,7 @@ struct ShownRun {
     recorded: RecordedRun,
     results: Results,
     failure: Failure,
-    clues: Clues,
+    clues: FailureContext,
     scenario: Scenario,
     is_overloaded: bool,
 }
@@ -181,10 +181,10 @@ impl ShownRun {
     ) -> Option<ShownRun> {
         let recorded = RecordedRun::read(folder).ok()?;
         let results = recorded_run::results(folder).ok()?;
-        let failure = detection::find(folder, &finding.lead.anywhere())?;
+        let failure = detection::find(folder, &finding.lead.in_any_workload())?;
         let mut scenario = kept_test(folder, finding, findings)?;
         scenario.about = finding.title();
-        let clues = Clues::new(folder, &recorded, &failure, usual);
+        let clues = FailureContext::new(folder, &recorded, &failure, usual);
         let figures = recorded_run::figures(folder).ok().flatten();
         let is_overloaded = figures.is_some_and(|figures| figures.is_overloaded());
         Some(ShownRun { recorded, results, failure, clues, scenario, is_overloaded })

@@ -1,5 +1,5 @@
-//! The clues in a system of several services: the output of the test command that failed, and the unusual
-//! log lines of every service.
+//! Collects the context of a failure in a system of several services: the output of the test
+//! command that failed, and the unusual log lines of every service.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,12 +17,14 @@ use super::clues::Excerpt;
 use crate::failure::Failure;
 
 const OUTPUT_LINES_MAX: usize = 15;
-/// Most kinds of line of one service.
+/// Maximum number of distinct unusual log lines to show per service.
 const UNUSUAL_MAX: usize = 6;
-/// A service may log the cause a moment after the failure, in nanoseconds.
-const AFTERMATH: u64 = 1_000_000_000;
+/// For how long after a failure log lines are still considered, in nanoseconds. A service may log
+/// the cause a moment late.
+const LATE_LOG_NANOS: u64 = 1_000_000_000;
 
-/// The output of the command that has failed, or has violated the assertion.
+/// The end of the output of the test command that failed, or that violated the assertion of
+/// `failure`.
 pub(super) fn command_output(folder: &Path, failure: &Failure) -> Vec<Excerpt> {
     let Some(name) = &failure.signature.name else { return Vec::new() };
     let violating = Assertions::read(folder)
@@ -45,7 +47,8 @@ pub(super) fn command_output(folder: &Path, failure: &Failure) -> Vec<Excerpt> {
     commands::outputs(folder, &execution, OUTPUT_LINES_MAX).into_iter().map(excerpt).collect()
 }
 
-/// For each service its errors, and the lines unlike any that it logged before the first fault.
+/// One excerpt per service, with its errors and the lines unlike any that it logged before the
+/// first fault.
 pub(super) fn unusual_lines(
     folder: &Path,
     run: &RecordedRun,
@@ -66,7 +69,7 @@ pub(super) fn unusual_lines(
         let mut alike: BTreeMap<String, Vec<&LogLine>> = BTreeMap::new();
         for line in lines
             .iter()
-            .filter(|line| nodes.contains(&line.node.as_str()) && line.time <= end + AFTERMATH)
+            .filter(|line| nodes.contains(&line.node.as_str()) && line.time <= end + LATE_LOG_NANOS)
         {
             alike.entry(pattern(&line.text)).or_default().push(line);
         }
@@ -76,7 +79,8 @@ pub(super) fn unusual_lines(
     run.info.services().unwrap_or_default().split("; ").filter_map(of_service).collect()
 }
 
-/// The first line of each kind. The most severe kinds come first, and of those the latest.
+/// Builds the excerpt of `service` from groups of similar log lines, showing the first line of each
+/// group. If there are too many groups, the most severe and then the latest are kept.
 fn excerpt(service: &str, mut kinds: Vec<Vec<&LogLine>>) -> Option<Excerpt> {
     kinds.sort_by_key(|lines| Reverse((lines[0].level, lines.last().map(|line| line.time))));
     kinds.truncate(UNUSUAL_MAX);

@@ -1,4 +1,4 @@
-//! The picture of a counterexample as text, for issue trackers. Pure.
+//! Draws a counterexample as a plain-text timeline, for issue trackers. Pure.
 
 use std::ops::Range;
 
@@ -7,10 +7,11 @@ use report::words;
 
 use crate::failure::Failure;
 
-/// Most operations that are drawn.
+/// Maximum number of operations in a timeline. A larger counterexample is not drawn.
 const OPERATIONS_MAX: usize = 12;
-/// Characters from one moment to the next, and most characters of a name.
-const STEP: usize = 3;
+/// Number of columns between two consecutive points in time.
+const COLUMNS_PER_MOMENT: usize = 3;
+/// Maximum number of characters of the label of a bar.
 const NAME_MAX: usize = 44;
 
 struct Bar {
@@ -20,8 +21,8 @@ struct Bar {
     remark: &'static str,
 }
 
-/// One line for each operation, and for each fault that was in force meanwhile. Time goes to the
-/// right, and only its order is drawn.
+/// Draws the timeline of `failure`: one line per operation, and one per fault that was active
+/// meanwhile. Time runs to the right, and only the order of events is shown, not their distance.
 pub(super) fn lines(failure: &Failure, faults: &[FaultWindow]) -> Vec<String> {
     let operations = failure.operations();
     let Some(span) =
@@ -57,7 +58,7 @@ fn draw(bars: &[Bar]) -> Vec<String> {
         bars.iter().flat_map(|bar| [bar.time.start, bar.time.end]).collect();
     moments.sort_unstable();
     moments.dedup();
-    let column = |time: u64| STEP * moments.partition_point(|moment| *moment < time);
+    let column = |time: u64| COLUMNS_PER_MOMENT * moments.partition_point(|moment| *moment < time);
     let name = |bar: &Bar| words::shorten(&bar.name, NAME_MAX);
     let width = bars.iter().map(|bar| name(bar).chars().count()).max().unwrap_or(0);
     let line = |bar: &Bar| {

@@ -25,9 +25,9 @@ impl Finding {
         let run = root.join(&folder);
         let is_own = |group: &Vec<Signature>| {
             group.iter().any(|seen| {
-                forms
-                    .iter()
-                    .any(|form| form.names(seen) || seen.is_of_data() && form.check == seen.check)
+                forms.iter().any(|form| {
+                    form.names(seen) || seen.is_wrong_data() && form.check == seen.check
+                })
             })
         };
         let own = grouping::group_failures(detection::read(&run))
@@ -50,7 +50,7 @@ impl Finding {
         }
         // Earlier releases could shrink a run to another failure.
         let shows_lead =
-            |run: &String| detection::find(&root.join(run), &self.lead.anywhere()).is_some();
+            |run: &String| detection::find(&root.join(run), &self.lead.in_any_workload()).is_some();
         if self.folder.iter().any(shows_lead) {
             self.shrunk.take_if(|shrunk| !shrunk.folder.iter().any(shows_lead));
         }

@@ -16,26 +16,28 @@ use workloads::history::EventKind;
 use crate::failure::{
     ASSERTIONS, CLUSTER, COMMANDS, ENDS, EarlyFailure, Evidence, Failure, FaultsAndSettings,
     HARNESS, InconclusiveCheck, InconclusiveKind, RECOVERY, RunConditions, STARVED, Signature,
-    judges_history,
+    is_history_check,
 };
 use crate::run::{RunSpec, SETTINGS, combined, detection};
 
-/// The options that change the system under test.
+/// The command-line options that change the behaviour of the system under test, and so can be part
+/// of a failure's trigger.
 pub(crate) const SYSTEM_OPTIONS: [&str; 7] =
     ["disk-model", "first-start", "fsync", "setup", "shards", "snapshot-entries", "storage"];
 const EXERCISED: &str = "exercised";
 
-/// Whether the load of the run in this folder has begun.
+/// Whether the clients of the run in the folder `run` have begun to record operations.
 pub(crate) fn has_load(run: &Path) -> bool {
     run.join("history.jsonl").metadata().is_ok_and(|history| history.len() > 0)
 }
 
-/// Whether the run in this folder has stopped its nodes, so that only the judging is left.
+/// Whether the run in the folder `run` has stopped its nodes, so that only checking is left.
 pub(crate) fn has_ended(run: &Path) -> bool {
     run.join("facts.json").exists()
 }
 
-/// The evidence of the run in this folder.
+/// Reads the [`Evidence`] of the finished run in the folder `run`. Fails if the run has no results,
+/// unless the reason is that its cluster did not start.
 pub(crate) fn of_run(run: &Path) -> Result<Evidence, recorded_run::ReadRunError> {
     recorded_run::info(run)?;
     match recorded_run::results(run) {
@@ -50,11 +52,14 @@ pub(crate) fn of_run(run: &Path) -> Result<Evidence, recorded_run::ReadRunError>
 pub(crate) fn read(run: &Path, results: Option<&Results>) -> Evidence {
     let faults = recorded_run::faults(run).unwrap_or_default();
     let failures = detection::read(run);
-    let mut gaps = results.map(gaps).unwrap_or_default();
-    for gap in gaps.iter_mut().filter(|gap| gap.check == COMMANDS && has_hung_command(run)) {
-        gap.kind = InconclusiveKind::Undecided;
+    let mut inconclusive_checks = results.map(inconclusive_checks).unwrap_or_default();
+    for inconclusive in inconclusive_checks
+        .iter_mut()
+        .filter(|inconclusive| inconclusive.check == COMMANDS && has_hung_command(run))
+    {
+        inconclusive.kind = InconclusiveKind::Undecided;
     }
-    let early = failures.iter().flat_map(|failure| early(failure, &faults)).collect();
+    let early = failures.iter().flat_map(|failure| early_failures(failure, &faults)).collect();
     let mut failures = Vec::from_iter(failures.into_iter().map(|failure| failure.signature));
     let unhealed =
         faults.iter().find(|fault| fault.installed_time.is_some() && fault.healed_time.is_none());
@@ -64,43 +69,58 @@ pub(crate) fn read(run: &Path, results: Option<&Results>) -> Evidence {
         failures.retain(|failure| !is_recovery(failure));
         let reason =
             format!("a node does not serve, but `{}` could not be healed", fault.description);
-        gaps.push(InconclusiveCheck::new(InconclusiveKind::Undecided, RECOVERY, reason));
+        inconclusive_checks.push(InconclusiveCheck::new(
+            InconclusiveKind::Undecided,
+            RECOVERY,
+            reason,
+        ));
     } else if let Some(results) = results
         && results.recovery.outcome == RecoveryOutcome::NotRecovered
         && let Some(cause) = results.facts.harness_failures.first()
     {
         let reason =
             format!("{}, perhaps because the harness failed: {cause}", results.recovery.summary);
-        gaps.push(InconclusiveCheck::new(InconclusiveKind::Undecided, RECOVERY, reason));
+        inconclusive_checks.push(InconclusiveCheck::new(
+            InconclusiveKind::Undecided,
+            RECOVERY,
+            reason,
+        ));
     } else if failures.is_empty()
         && results
             .is_some_and(|results| matches!(results.exit(), Exit::Invalid | Exit::NotRecovered))
     {
-        gaps.push(InconclusiveCheck::new(
+        inconclusive_checks.push(InconclusiveCheck::new(
             InconclusiveKind::Undecided,
             HARNESS,
             "the run failed, but its list of failures is empty".to_owned(),
         ));
     }
     let conditions = recorded_run::info(run).map(|info| conditions(run, &info, &faults, results));
-    Evidence { conditions: conditions.unwrap_or_default(), failures, early, inconclusive: gaps }
+    Evidence {
+        conditions: conditions.unwrap_or_default(),
+        failures,
+        early,
+        inconclusive: inconclusive_checks,
+    }
 }
 
-fn early(failure: &Failure, faults: &[FaultRecord]) -> Vec<EarlyFailure> {
-    let beginnings = detection::beginnings(faults);
+/// Records which fault classes had begun when `failure` happened. Empty if all classes of the run
+/// had begun, or if the time is unknown.
+fn early_failures(failure: &Failure, faults: &[FaultRecord]) -> Vec<EarlyFailure> {
+    let fault_class_starts = detection::fault_class_starts(faults);
     let begun_by = |time: u64| {
-        let begun = beginnings.iter().filter(|(_, beginning)| **beginning <= time);
+        let begun = fault_class_starts.iter().filter(|(_, beginning)| **beginning <= time);
         BTreeSet::from_iter(begun.map(|(class, _)| *class))
     };
     let at = |signature: Option<Signature>, time: Option<u64>| {
         let early = EarlyFailure { failure: signature?, faults: begun_by(time?) };
-        (early.faults.len() < beginnings.len()).then_some(early)
+        (early.faults.len() < fault_class_starts.len()).then_some(early)
     };
     let proved = at(Some(failure.signature.clone()), failure.proved_at());
     proved.into_iter().chain(at(failure.signature.as_stale_read(), failure.violated_by)).collect()
 }
 
-/// Whether an operation has succeeded since the end of the faults.
+/// Whether any operation succeeded after the final heal of the run in the folder `run`.
 fn still_serves(run: &Path) -> bool {
     RecordedRun::read(run).is_ok_and(|run| {
         let healed = run.facts.final_heal.unwrap_or(u64::MAX);
@@ -108,7 +128,8 @@ fn still_serves(run: &Path) -> bool {
     })
 }
 
-/// Whether a final check has no result, or another test command still hung when the system had to serve.
+/// Whether a test command hung: either a final check has no result, or another command timed out
+/// after the system should have recovered.
 fn has_hung_command(run: &Path) -> bool {
     RecordedRun::read(run).is_ok_and(|RecordedRun { facts, events, .. }| {
         let due = facts.final_heal.unwrap_or(u64::MAX).saturating_add(facts.recovery_limit);
@@ -121,9 +142,11 @@ fn has_hung_command(run: &Path) -> bool {
     })
 }
 
-fn gaps(results: &Results) -> Vec<InconclusiveCheck> {
+/// The harness errors and the undecided checks in `results`, each classified by whether a retry can
+/// replace the run.
+fn inconclusive_checks(results: &Results) -> Vec<InconclusiveCheck> {
     let of_check = |check: &Check| {
-        let is_checker = judges_history(&check.name) || check.name == ASSERTIONS;
+        let is_checker = is_history_check(&check.name) || check.name == ASSERTIONS;
         let workload = report::combined::workload_of(check);
         let is_idle = |other: &Check| {
             other.name == EXERCISED
@@ -189,12 +212,13 @@ fn conditions(
     }
 }
 
-/// A run with the usual value of each of the [`SYSTEM_OPTIONS`].
+/// A [`RunSpec`] in which each of the [`SYSTEM_OPTIONS`] has its usual value.
 pub(crate) fn usual_options() -> RunSpec {
     RunSpec::default().disk_model(platform::disk::DiskModel::default())
 }
 
-/// Such as `--fsync=off`. Every seed gives another setup, so `--setup` has no value.
+/// The [`SYSTEM_OPTIONS`] whose value in `spec` is not the usual one, such as `--fsync=off`.
+/// `--setup` is listed without a value, because every seed draws another setup.
 pub(crate) fn unusual_options(spec: &RunSpec) -> Vec<String> {
     let usual = usual_options();
     let unusual = |name: &&str| {

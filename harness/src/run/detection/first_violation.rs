@@ -1,5 +1,6 @@
-//! Finds the classes of fault that began only after a history had violated linearizability. The
-//! counterexample of a checker cannot tell, because it may show a later violation than the first.
+//! Finds the fault classes that began only after a history had violated linearizability, and so
+//! cannot be the cause. A checker's counterexample cannot tell this, because it may show a later
+//! violation than the first.
 
 use std::collections::BTreeMap;
 
@@ -12,30 +13,32 @@ use workloads::history::Event;
 
 use super::{LINEARIZABLE, MEMORY_MAX, TIME_MAX};
 
-/// The time from which each class of fault may have acted.
-pub(crate) fn beginnings(faults: &[FaultRecord]) -> BTreeMap<FaultClass, u64> {
-    let mut beginnings = BTreeMap::new();
+/// For each fault class in `faults`, the earliest time at which a fault of that class may have had
+/// an effect.
+pub(crate) fn fault_class_starts(faults: &[FaultRecord]) -> BTreeMap<FaultClass, u64> {
+    let mut fault_class_starts = BTreeMap::new();
     for fault in faults {
         let Some((class, installed)) = FaultClass::of(&fault.kind).zip(fault.installed_time) else {
             continue;
         };
         // A fault may act between its planned time and the time of its record.
         let time = installed.min(fault.planned_time);
-        let first = beginnings.entry(class).or_insert(time);
+        let first = fault_class_starts.entry(class).or_insert(time);
         *first = time.min(*first);
     }
-    beginnings
+    fault_class_starts
 }
 
-/// The moment before the earliest class of fault that found the history violated. Only classes that
-/// began by `proved_at` are tried.
+/// Checks the prefixes of the history that end just before a fault class began, and returns the end
+/// of the shortest prefix that violates linearizability. Classes that began after `proved_at`, the
+/// end of the checker's counterexample, are not tried.
 pub(super) fn violated_by(
     part: &Part,
     events: &[Event],
     faults: &[FaultRecord],
     proved_at: u64,
 ) -> Option<u64> {
-    let times = beginnings(faults).into_values().filter(|time| *time <= proved_at);
+    let times = fault_class_starts(faults).into_values().filter(|time| *time <= proved_at);
     let mut moments = Vec::from_iter(times.filter_map(|time| time.checked_sub(1)));
     moments.sort_unstable();
     let budget = CheckBudget::start(TIME_MAX, MEMORY_MAX);

@@ -1,10 +1,20 @@
-//! `failures.json`: the flat list of a run's failures.
+//! Detects the failures of one run: turns its invalid checks and the crashes of its nodes into a
+//! flat list of [`Failure`]s, which is stored as `failures.json`.
 //!
 //! ```text
 //! nodes: crashes, recovery, start ──> node-failures.json ──┐
-//! checks of the history ── stale_reads, unwritten ─────────┼──> failures.json
+//! checks of the history ── stale_reads, unwritten ─────────┼──> failures.json ──> Evidence
 //! assertions, test commands, other checks ─────────────────┘
 //! ```
+//!
+//! | file | job |
+//! |---|---|
+//! | `mod.rs` | builds, writes and reads the list |
+//! | `stale_reads.rs` | decides whether stale reads alone explain an invalid history |
+//! | `unwritten.rs` | finds reads of values that no client wrote |
+//! | `first_violation.rs` | finds the faults that began too late to have caused a violation |
+//! | `evidence.rs` | adds the inconclusive checks and the conditions of the run |
+//! | `released.rs` | reconstructs the failures of nodes for runs of earlier releases |
 
 pub(crate) mod evidence;
 mod first_violation;
@@ -27,21 +37,22 @@ use workloads::checker::isolation::level_allows;
 use workloads::checker::{Check, Verdict};
 use workloads::history::{Event, EventKind};
 
-pub(crate) use self::first_violation::beginnings;
-use self::stale_reads::Weakened;
+pub(crate) use self::first_violation::fault_class_starts;
+use self::stale_reads::StaleReadVerdict;
 use super::logs::node_logs;
 use super::phases::test_commands;
 use crate::failure::{
     ASSERTIONS, COMMANDS, CRASH, Failure, LOSSES, NOT_LINEARIZABLE, RECOVERY, STALE_READ, START,
-    Signature, TERMS, VANISHED_WRITE, judges_history,
+    Signature, TERMS, VANISHED_WRITE, is_history_check,
 };
 use crate::run::phases::terms;
 
 const FILE: &str = "failures.json";
-/// The failures that were observed on the running nodes. Only runs with such failures have it.
+/// The file with the failures that were observed on the running nodes, such as crashes. A run
+/// without such failures does not have the file.
 pub(super) const OF_NODES: &str = "node-failures.json";
 const LINEARIZABLE: &str = "linearizable";
-/// The budget for judging a failed history again, in another form.
+/// Time limit for checking a modified copy of an invalid history, to classify its failure.
 const TIME_MAX: Duration = Duration::from_secs(30);
 const MEMORY_MAX: usize = 1 << 30;
 
@@ -49,12 +60,13 @@ pub(super) fn write_of_nodes(run: &Path, failures: &[Failure]) -> Result<(), fil
     if failures.is_empty() { Ok(()) } else { files::write_json(&run.join(OF_NODES), &failures) }
 }
 
-/// Writes the list of a run that has just been judged.
+/// Writes `failures.json` into the folder `run`, whose checks have just given `results`.
 pub(crate) fn write(run: &Path, results: &Results) -> Result<(), files::WriteError> {
     files::write_json(&run.join(FILE), &list(run, results))
 }
 
-/// The failures of the run in this folder. A run of an earlier release gets them from its other files.
+/// Reads the failures of the run in the folder `run`. Without a `failures.json`, as in runs of
+/// earlier releases, the failures are derived from the other files.
 pub(crate) fn read(run: &Path) -> Vec<Failure> {
     let listed = || Some(list(run, &recorded_run::results(run).ok()?));
     read_file(&run.join(FILE))
@@ -63,7 +75,7 @@ pub(crate) fn read(run: &Path) -> Vec<Failure> {
         .unwrap_or_default()
 }
 
-/// The failure of a recorded run that has this signature.
+/// The first failure of the run in the folder `run` that matches `wanted`.
 pub(crate) fn find(run: &Path, wanted: &Signature) -> Option<Failure> {
     read(run).into_iter().find(|failure| wanted.names(&failure.signature))
 }
@@ -76,7 +88,8 @@ fn read_file(path: &Path) -> Option<Vec<Failure>> {
     serde_json::from_slice(&std::fs::read(path).ok()?).ok()
 }
 
-/// Every invalid check and a failed recovery give at least one failure.
+/// Derives the failures of a run from its `results`, one per signature. Every invalid check gives
+/// at least one failure, and so does a failed recovery.
 fn list(folder: &Path, results: &Results) -> Vec<Failure> {
     if !matches!(results.exit(), Exit::Invalid | Exit::NotRecovered) {
         return Vec::new();
@@ -87,13 +100,13 @@ fn list(folder: &Path, results: &Results) -> Vec<Failure> {
     if let Ok(run) = RecordedRun::read(folder) {
         for part in promise::parts_of_run(folder, &run.info).unwrap_or_default() {
             let own = Vec::from_iter(invalid.extract_if(.., |check| {
-                judges_history(&check.name) && combined::workload_of(check) == part.label()
+                is_history_check(&check.name) && combined::workload_of(check) == part.label()
             }));
             if own.is_empty() {
                 continue;
             }
             let events = part.clients.events(&run.events);
-            for mut failure in of_workload(&own, &part, &events, &run) {
+            for mut failure in workload_failures(&own, &part, &events, &run) {
                 failure.violated_by = failure.proved_at().and_then(|time| {
                     first_violation::violated_by(&part, &events, &run.faults, time)
                 });
@@ -118,7 +131,9 @@ fn list(folder: &Path, results: &Results) -> Vec<Failure> {
     all
 }
 
-fn of_workload(
+/// Turns the `invalid` checks of one workload into failures, with the most specific anomaly that
+/// explains the history.
+fn workload_failures(
     invalid: &[&Check],
     part: &Part,
     events: &[Event],
@@ -130,9 +145,11 @@ fn of_workload(
     let mut anomalies = invalid.iter().flat_map(|check| &check.anomalies);
     let has_loss = anomalies.any(|anomaly| LOSSES.contains(&anomaly.kind.as_str()));
     let beyond_staleness = match stale_reads::check(part, events, run) {
-        Weakened::Valid if !has_loss => return vec![failure(first, workload, Some(STALE_READ))],
-        Weakened::Invalid(check) => Some(check),
-        Weakened::Valid | Weakened::Unknown => None,
+        StaleReadVerdict::Valid if !has_loss => {
+            return vec![failure(first, workload, Some(STALE_READ))];
+        }
+        StaleReadVerdict::Invalid(check) => Some(check),
+        StaleReadVerdict::Valid | StaleReadVerdict::Unknown => None,
     };
     let mut all = Vec::from_iter(unwritten::find(part, events, &first.name));
     let unacknowledged = unwritten::unacknowledged_reads(part, events);
@@ -151,7 +168,7 @@ fn of_workload(
     all
 }
 
-/// One failure for each kind of anomaly that breaks the check, or for each assertion.
+/// Splits an invalid `check` into failures: one per kind of anomaly, or one per failed assertion.
 fn of_check(check: &Check, workload: Option<&str>) -> Vec<Failure> {
     let mut examples = Vec::from_iter(&check.anomalies);
     if examples.iter().any(|anomaly| !level_allows(&check.name, &anomaly.kind)) {
@@ -194,6 +211,7 @@ fn failure(check: &Check, workload: Option<&str>, anomaly: Option<&str>) -> Fail
     )
 }
 
+/// The crashes, failed starts and failed recoveries of the run in `folder`.
 fn of_nodes(folder: &Path, results: &Results) -> Vec<Failure> {
     let facts = &results.facts;
     let mut all =
@@ -211,7 +229,10 @@ fn of_nodes(folder: &Path, results: &Results) -> Vec<Failure> {
             results.recovery.summary.clone(),
         ));
     }
-    blame_exits(&mut all, recorded_run::info(folder).map_or(u16::MAX, |info| info.nodes));
+    attribute_recovery_to_exits(
+        &mut all,
+        recorded_run::info(folder).map_or(u16::MAX, |info| info.nodes),
+    );
     if all.iter().any(|failure| failure.log_offset.is_some()) {
         let lines = node_log::of_run(folder, facts);
         for failure in all.iter_mut().filter(|failure| failure.log_offset.is_some()) {
@@ -224,8 +245,9 @@ fn of_nodes(folder: &Path, results: &Results) -> Vec<Failure> {
     all
 }
 
-/// Names a failed recovery by the exit of its node, or by the exits that have left no majority.
-fn blame_exits(failures: &mut [Failure], nodes: u16) {
+/// Marks each failed recovery that an exit explains: the exit of the same node, or of so many nodes
+/// that no majority is left. The signature then has the exit status in place of a message.
+fn attribute_recovery_to_exits(failures: &mut [Failure], nodes: u16) {
     let crashes =
         failures.iter().filter(|it| it.signature.check == CRASH && it.signature.name.is_none());
     let exits =

@@ -1,4 +1,5 @@
-//! The failures of nodes in runs of earlier releases, which recorded only sentences.
+//! Reconstructs crashes and failed recoveries for the runs of earlier releases, which recorded them
+//! only as sentences.
 
 use std::path::Path;
 

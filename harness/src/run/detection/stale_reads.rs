@@ -1,8 +1,8 @@
-//! Decides whether stale reads explain all that is wrong with a history.
+//! Decides whether stale reads explain everything that is wrong with a history.
 //!
-//! They do if the history is linearizable once each read may have begun earlier. Writes and final
-//! reads stay as they are. A read goes back no further than to the last crash of its node: a value
-//! that is older than that does not come from a cache, and may be what a lost write has left.
+//! They do if the history becomes linearizable once each read is allowed to have begun earlier.
+//! Writes and final reads stay as they are. A read is moved back no further than to the last crash
+//! of its node: an older value cannot come from a cache, and may be what a lost write left behind.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,18 +17,22 @@ use workloads::checker::{Check, Verdict};
 use workloads::history::{Event, EventKind, Process};
 
 use super::{LINEARIZABLE, MEMORY_MAX, TIME_MAX};
-use crate::failure::judges_history;
+use crate::failure::is_history_check;
 
-/// The verdict of the weakened check.
-pub(super) enum Weakened {
+/// The verdict of a linearizability check that allows reads to be stale.
+pub(super) enum StaleReadVerdict {
     Valid,
-    /// With a counterexample that no stale read explains.
+    /// The history is invalid even with stale reads. The [`Check`] has a counterexample to show
+    /// that.
     Invalid(Box<Check>),
-    /// Also if the workload has no linearizable model, or the budget does not suffice.
+    /// No verdict: for example, the workload has no linearizable model, or the checker ran out of
+    /// time or memory.
     Unknown,
 }
 
-pub(super) fn check(part: &Part, events: &[Event], run: &RecordedRun) -> Weakened {
+/// Checks the `events` of one workload for linearizability, allowing all reads but the final ones
+/// to be stale.
+pub(super) fn check(part: &Part, events: &[Event], run: &RecordedRun) -> StaleReadVerdict {
     let is_expected = part.expectations().iter().any(|expected| expected.property == LINEARIZABLE);
     let promise = if is_expected {
         part.promise
@@ -36,7 +40,7 @@ pub(super) fn check(part: &Part, events: &[Event], run: &RecordedRun) -> Weakene
         Promise { property: Some(LINEARIZABLE), ..part.promise }
     };
     let budget = CheckBudget::start(TIME_MAX, MEMORY_MAX);
-    let judge = |events: &[Event]| {
+    let check_linearizable = |events: &[Event]| {
         promise::checks(part.workload, promise, events, &budget)
             .into_iter()
             .find(|check| check.name == LINEARIZABLE)
@@ -51,40 +55,44 @@ pub(super) fn check(part: &Part, events: &[Event], run: &RecordedRun) -> Weakene
         read.outcome() == EventKind::Ok && effects.is_plain_read(f, value) && *time < recovered
     });
     if reads.is_empty() || promise.expectations(part.workload).is_empty() {
-        return Weakened::Unknown;
+        return StaleReadVerdict::Unknown;
     }
     let mut weakened = with_early_reads(events, &reads, &run.faults);
     let recorded_indexes = Vec::from_iter(weakened.iter().map(|event| event.index));
     (0..).zip(&mut weakened).for_each(|(index, event)| event.index = index);
-    let Some(check) = judge(&weakened) else { return Weakened::Unknown };
+    let Some(check) = check_linearizable(&weakened) else { return StaleReadVerdict::Unknown };
     match check.verdict {
-        // A check may also fail on a history that is linearizable, as for a duplicate in a read of a set.
+        // A check may also fail on a history that is linearizable, as for a duplicate in a read of
+        // a set.
         Verdict::Valid
             if verdicts_without(part, events, &reads, &budget).all(|it| it != Verdict::Invalid) =>
         {
-            return Weakened::Valid;
+            return StaleReadVerdict::Valid;
         }
-        Verdict::Valid | Verdict::Unknown => return Weakened::Unknown,
+        Verdict::Valid | Verdict::Unknown => return StaleReadVerdict::Unknown,
         Verdict::Invalid => {}
     }
-    // The counterexample must have the recorded times, so it is made again from the recorded events.
+    // The counterexample must have the recorded times, so it is made again from the recorded
+    // events.
     let shown = check.counterexamples.iter().take(1).flat_map(|example| &example.operations);
     let shown = BTreeSet::from_iter(
         shown.map(|operation| recorded_indexes[operation.invoke_index as usize]),
     );
     reads.retain(|read| !shown.contains(&read.invocation.index));
-    match judge(&without(events, &reads)).filter(|again| again.verdict == Verdict::Invalid) {
+    match check_linearizable(&without(events, &reads))
+        .filter(|again| again.verdict == Verdict::Invalid)
+    {
         Some(again) => {
             let summary =
                 "no order explains the history, even if all reads but the final ones may be stale"
                     .to_owned();
-            Weakened::Invalid(Box::new(Check { summary, ..again }))
+            StaleReadVerdict::Invalid(Box::new(Check { summary, ..again }))
         }
-        None => Weakened::Unknown,
+        None => StaleReadVerdict::Unknown,
     }
 }
 
-/// The verdicts of the checks of the workload, without these reads.
+/// Checks the history of a workload with `reads` removed, and returns the verdict of each check.
 pub(super) fn verdicts_without(
     part: &Part,
     events: &[Event],
@@ -92,7 +100,7 @@ pub(super) fn verdicts_without(
     budget: &CheckBudget,
 ) -> impl Iterator<Item = Verdict> {
     let checks = promise::checks(part.workload, part.promise, &without(events, reads), budget);
-    checks.into_iter().filter(|check| judges_history(&check.name)).map(|check| check.verdict)
+    checks.into_iter().filter(|check| is_history_check(&check.name)).map(|check| check.verdict)
 }
 
 fn indexes(operation: &TimedOperation<'_>) -> impl Iterator<Item = u64> + use<> {
@@ -104,8 +112,8 @@ fn without(events: &[Event], reads: &[TimedOperation<'_>]) -> Vec<Event> {
     events.iter().filter(|event| !left_out.contains(&event.index)).cloned().collect()
 }
 
-/// The history in which each of these reads begins as early as it may, in a process of its own.
-/// Events keep their indexes.
+/// A copy of the history in which each of `reads` is invoked as early as staleness allows, by a
+/// process of its own. Events keep their indexes.
 fn with_early_reads(
     events: &[Event],
     reads: &[TimedOperation<'_>],
@@ -142,9 +150,12 @@ fn is_empty(read: &TimedOperation<'_>) -> bool {
     read.completion.is_some_and(|result| result.value.is_null())
 }
 
-/// The beginning of the last fault by which the node of a read has lost its memory before it answered.
-/// If the read found a key empty that its node had shown as `filled`, a later crash of any node counts:
-/// neither a cache nor a replica that lags empties a key.
+/// The start time of the last fault that restarted the node of `read` before the read returned; 0
+/// if there is none.
+///
+/// `filled` is given if the read found a key empty, and is the time at which its node had first
+/// returned a value for that key. A later restart of any node counts then, because neither a cache
+/// nor a lagging replica empties a key.
 fn last_crash(read: &TimedOperation<'_>, faults: &[FaultRecord], filled: Option<u64>) -> u64 {
     let crashes = faults.iter().filter(|fault| {
         fault.outcome != FaultOutcome::Skipped

@@ -1,5 +1,5 @@
-//! Finds a read of a register that returned a value which nobody had written. This is the part of
-//! linearizability that still holds for a system that loses writes. Pure.
+//! Finds reads of a register that returned a value which no client had written. Even a system that
+//! is allowed to lose writes must not do that. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,12 +11,13 @@ use workloads::history::{Event, EventKind, Value};
 use crate::failure::{Failure, Signature, UNWRITTEN_VALUE};
 use crate::run::phases::test_commands::one_operation;
 
-/// The models in which a read returns the argument of one write.
+/// The checker models in which a read must return the argument of a single write.
 const MODELS: [&str; 3] = ["register", "cas-register", "kv"];
-/// Most characters of a value in a sentence.
+/// Maximum number of characters of a value or an error that is quoted in a failure's summary.
 const VALUE_MAX: usize = 60;
 
-/// The first such read, as a failure of this check.
+/// Finds the first read of a value that no client had written, or whose write had failed, and
+/// reports it as a failure of the check named `check`.
 pub(super) fn find(part: &Part, events: &[Event], check: &str) -> Option<Failure> {
     part.expectations().iter().find(|expected| MODELS.contains(&expected.model))?;
     let operations = pair(events);
@@ -69,7 +70,7 @@ pub(super) fn find(part: &Part, events: &[Event], check: &str) -> Option<Failure
     Some(Failure::shown_by(signature, check))
 }
 
-/// The reads of values that only writes of unknown outcome have written.
+/// The reads that returned a value which only indeterminate (`info`) writes had written.
 pub(super) fn unacknowledged_reads<'a>(
     part: &Part,
     events: &'a [Event],

@@ -4,7 +4,7 @@
 //! "index out of bounds". A message that the program wrote names its place well enough, and survives
 //! edits of the file.
 
-use crate::failure::{CRASH, SIGNALLED, Signature, without_numbers};
+use crate::failure::{CRASH, SIGNAL_LOCATION_SUFFIX, Signature, without_numbers};
 
 /// Most lines after the first that belong to a report.
 pub(super) const LINES_MAX: usize = 60;
@@ -188,7 +188,7 @@ fn signalled_frame(lines: &[String]) -> Option<Place> {
     let functions = numbered_frames(lines).filter_map(|frame| frame.split('+').next());
     let below = functions.skip_while(|it| !TRAMPOLINES.contains(it)).skip(1);
     let place = below.filter(|it| !is_abort(it)).find_map(|it| own_frame(it, ""))?;
-    Some(Place { name: place.name + SIGNALLED, line: None })
+    Some(Place { name: place.name + SIGNAL_LOCATION_SUFFIX, line: None })
 }
 
 fn own_frame(function: &str, file: &str) -> Option<Place> {

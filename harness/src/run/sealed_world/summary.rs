@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use report::words;
 use sealed::Outcome;
 
-use crate::failure::{RECOVERY, START, judges_history};
+use crate::failure::{RECOVERY, START, is_history_check};
 
 /// Calls that every C library tries, and does without.
 const HARMLESS: [&str; 1] = ["rseq"];
@@ -43,7 +43,7 @@ pub(super) fn refused_calls(outcome: &Outcome) -> BTreeSet<String> {
 /// Whether an entry of [`refused_calls`] can make a correct system fail this check.
 pub(super) fn may_cause(call: &str, check: &str) -> bool {
     let is_among = |names: &[&str]| names.iter().any(|name| call.starts_with(name));
-    let is_anomaly = judges_history(check) && ![START, RECOVERY].contains(&check);
+    let is_anomaly = is_history_check(check) && ![START, RECOVERY].contains(&check);
     !(is_among(&OPTIMISATIONS) || is_among(&USUALLY_OPTIONAL) && is_anomaly)
 }
 

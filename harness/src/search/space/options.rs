@@ -4,7 +4,7 @@ use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
 use super::{FEW_NODES, Options, Space, TIME_LIMIT, applied};
-use crate::explain::isolate::Baseline;
+use crate::explain::isolate::ExperimentSpace;
 use crate::failure::FaultsAndSettings;
 use crate::night::trial::GeneratedCase;
 use crate::run::RunSpec;
@@ -107,7 +107,7 @@ impl Space {
 
     /// The run with the default of each setting whose default is drawn, if the description allows that.
     fn with_default_settings(&self, spec: RunSpec) -> RunSpec {
-        let defaults = Baseline::new(&self.description).settings_of(&RunSpec::default());
+        let defaults = ExperimentSpace::new(&self.description).settings_of(&RunSpec::default());
         let is_default = |choice: &&String| {
             defaults.iter().any(|(name, value)| **choice == format!("{name}={value}"))
         };

@@ -14,7 +14,7 @@ use super::page;
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::{CampaignFolders, INDEX, now};
 use crate::executor::jobs::{EndedJob, Job, JobLimits, execute};
-use crate::executor::seeds::SEEDS;
+use crate::executor::seeds::SEED_LIMIT;
 use crate::failure::FaultEffects;
 use crate::run::RunSpec;
 use crate::run::prepare::fit::refusal;
@@ -106,7 +106,7 @@ pub(crate) fn run(args: &PartialSpec) -> anyhow::Result<Tally> {
                 subject.name()
             );
             let jobs = (0..args.runs).map(|number| {
-                let seed = stream(seed, &format!("{name} {number}")) % SEEDS;
+                let seed = stream(seed, &format!("{name} {number}")) % SEED_LIMIT;
                 Job::new(&name, spec.clone(), seed, format!("{system}-{scenario}-{seed}"))
             });
             execute(

@@ -14,7 +14,7 @@ use super::table::{Expected, Row, rows};
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::{CampaignFolder, CampaignFolders, INDEX, now};
 use crate::executor::jobs::{Job, JobLimits, execute};
-use crate::executor::seeds::SEEDS;
+use crate::executor::seeds::SEED_LIMIT;
 use crate::run::World;
 use crate::run::prepare::fit::refusal;
 use crate::run::prepare::subject::Subject;
@@ -130,7 +130,7 @@ fn make_runs(
         Expected::Invalid => row.attempts,
     });
     for attempt in 0..most {
-        let seed = stream(record.seed, &format!("{name} {attempt}")) % SEEDS;
+        let seed = stream(record.seed, &format!("{name} {attempt}")) % SEED_LIMIT;
         let job = Job::new(&name, spec.clone(), seed, format!("{name}-{seed}"));
         execute(runs, &night.path, vec![job], JobLimits::ONE_AT_A_TIME, Vec::new, |ended| {
             ended.record.announce();

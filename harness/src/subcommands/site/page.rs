@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use report::html::verdict_class;
 use report::words;
 
-use crate::executor::archive::ExportedNight;
+use crate::executor::archive::ExportedCampaign;
 use crate::render::page::encode_path;
 use crate::render::page::{page, sign};
 use crate::suites::trends;
@@ -22,7 +22,7 @@ pub(super) const NO_REPORT: &str = "<!DOCTYPE html><html lang=\"en\"><title>No r
 pub(super) struct Group {
     pub(super) name: String,
     pub(super) is_suite: bool,
-    pub(super) nights: Vec<ExportedNight>,
+    pub(super) nights: Vec<ExportedCampaign>,
 }
 
 /// Renders the page of a site that lacks so many failed runs.
@@ -64,7 +64,7 @@ fn section(group: &Group) -> Markup {
     }
 }
 
-fn row(folder: &str, night: &ExportedNight) -> Markup {
+fn row(folder: &str, night: &ExportedCampaign) -> Markup {
     let verdict = night.exit.verdict();
     html! {
         tr {
