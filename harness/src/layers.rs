@@ -12,11 +12,14 @@ const LAYERS: &[&[&str]] = &[
     &["cli"],
     &["subcommands"],
     &["search", "suites", "crash_points"],
-    &["night"],
-    &["explain", "comparison"],
-    &["grouping"],
-    &["acceptance"],
+    &["scheduling"],
+    &["comparison"],
     &["render"],
+    &["evaluation"],
+    &["explain"],
+    &["grouping"],
+    &["outcome"],
+    &["acceptance"],
     &["executor"],
     &["run"],
     &["scenario"],
@@ -205,6 +208,8 @@ fn no_import_points_upwards() {
     for file in files_below(&root, usize::MAX).unwrap() {
         let module = module_of(file.strip_prefix(&root).unwrap());
         if file.extension().is_some_and(|extension| extension == "rs")
+            // Unit tests may use anything.
+            && module.iter().all(|part| part != "tests")
             && !["lib", "main", "bin", "layers"].contains(&module[0].as_str())
         {
             assert!(layer(&module[0]).is_some(), "{} is missing in LAYERS", module[0]);

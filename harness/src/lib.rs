@@ -44,6 +44,7 @@ mod compat;
 mod crash_points;
 #[cfg(all(test, feature = "store"))]
 mod documents;
+mod evaluation;
 mod executor;
 mod explain;
 mod failure;
@@ -53,13 +54,14 @@ pub mod host;
 #[cfg(test)]
 mod layers;
 pub mod library;
-mod night;
+mod outcome;
 #[cfg(feature = "store")]
 mod planted;
 mod render;
 #[doc(hidden)]
 pub mod run;
 pub mod scenario;
+mod scheduling;
 #[cfg(test)]
 mod schemas;
 mod search;

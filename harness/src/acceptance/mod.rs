@@ -14,20 +14,23 @@ mod entry_signatures;
 mod file;
 mod leave_out;
 pub(crate) mod released;
+mod report;
+mod stored;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use ::report::words;
 use nemesis::FaultClass;
 use platform::output;
 use record::program;
-use report::words;
 use serde::{Deserialize, Serialize};
 use systems::Adapter;
 
 pub(crate) use self::entry_signatures::EntrySignatures;
 pub(crate) use self::file::AcceptedFile;
 pub(crate) use self::leave_out::LeftOut;
+pub(crate) use self::report::EntryReport;
 use crate::failure::{ANY, CRASH, Evidence, FaultsAndSettings, RunConditions, Signature};
 use crate::run::RunSpec;
 use crate::run::process::command_line;
@@ -336,7 +339,7 @@ impl Accepted {
     }
 
     /// Whether any entry accepts a crash of `system`.
-    pub(crate) fn has_crash_of(&self, system: &str) -> bool {
+    pub(crate) fn accepts_a_crash_in(&self, system: &str) -> bool {
         let own = self.entries.iter().filter(|entry| entry.system == system);
         let mut failures = own.flat_map(|entry| entry.failures.iter().chain(&entry.consequences));
         failures.any(|failure| failure.check == crate::failure::CRASH)

@@ -46,7 +46,7 @@ pub(super) enum Subcommand {
     Why(WhySpec),
     /// Record a finding as a known bug, so that it no longer fails CI
     ///
-    /// `hunt`, `suite` and `merge` read accepted-published_findings.toml, and exit with 0 if they find nothing else.
+    /// `hunt`, `suite` and `merge` read accepted-findings.toml, and exit with 0 if they find nothing else.
     Accept(accept::AcceptArgs),
     /// Test whether a finding is fixed, with enough runs to rule out luck
     ///

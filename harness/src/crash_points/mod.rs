@@ -27,7 +27,8 @@ use sealed::triggers::{Scope, Trigger};
 use workloads::plural::counted;
 
 use self::source::Moments;
-use crate::acceptance::{Accepted, AcceptedFile};
+use crate::acceptance::{Accepted, AcceptedFile, EntryReport};
+use crate::evaluation::{Campaign, RunStatus, Waivers, current_commit};
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::{FolderLock, RUNS};
 use crate::executor::jobs::{Job, JobLimits};
@@ -35,19 +36,14 @@ use crate::executor::machine::Machine;
 use crate::executor::pool::{Pool, Request, through_scenario};
 use crate::explain::rerun::{self, Rerun, RerunOptions};
 use crate::failure::FaultEffects;
-use crate::night::controls::Controlled;
-use crate::night::driver::{Driver, Source};
-use crate::night::expected::EntryReport;
-use crate::night::green::Standing;
-use crate::night::history::current_commit;
-use crate::night::judge::Judge;
-use crate::night::triage::Triage;
-use crate::night::untested::Waivers;
+use crate::grouping::Occurrence;
+use crate::outcome::{RunOutcome, RunPurpose};
 use crate::run::RunSpec;
 use crate::run::prepare::subject::Subject;
 use crate::run::process::relative_paths;
-use crate::run::sealed_world::{self, Observation, repetition};
+use crate::run::sealed_world::{self, Observation};
 use crate::scenario::{Step, StepSeed};
+use crate::scheduling::{ControlGroup, Driver, FinishedRun, RequiredFaults, RunPlan, read_outcome};
 use crate::usage::{BadUsage, duration};
 
 /// Start of the count. The nodes serve already, and no client has asked for anything.
@@ -153,11 +149,11 @@ impl Search {
         runs: &ChildRuns,
         args: &CrashPointsSpec,
         accepted: &Accepted,
-        judge: &mut Judge,
+        driver: &mut Driver<'_>,
     ) -> anyhow::Result<Vec<Trigger>> {
         let mut events = Vec::new();
         for kind in [Kind::Sync, Kind::Answer] {
-            let Some(of_sort) = self.events(runs, accepted, judge, kind)? else {
+            let Some(of_sort) = self.events(runs, accepted, driver, kind)? else {
                 return Ok(Vec::new());
             };
             events.extend(of_sort);
@@ -184,24 +180,37 @@ impl Search {
         &self,
         runs: &ChildRuns,
         accepted: &Accepted,
-        judge: &mut Judge,
+        driver: &mut Driver<'_>,
         kind: Kind,
     ) -> anyhow::Result<Option<Vec<Event>>> {
         let mut never = Trigger::after(kind);
         never.number = NEVER;
         let observation = Observation { functions_from: Some(NEVER), ..Observation::default() };
         let Job { spec, slot, .. } = self.job(&never, Some(observation))?;
-        let request = Request::new(spec, &self.folder.join(RUNS).join(slot));
+        let request = Request::new(spec.clone(), &self.folder.join(RUNS).join(slot));
         let Some(run) = Pool::new(runs, 1).one((), request).context("make a run")? else {
             return Ok(None);
         };
         ensure!(!matches!(run.exit, Exit::BadUsage | Exit::HarnessFailure), run.no_results_error());
         let evidence = run.evidence_of_history(FaultEffects::Optional);
-        match Standing::of(&evidence, &accepted.remaining(&evidence), None) {
-            Standing::Valid => judge
-                .harmless_refusals
-                .extend(repetition::refused_calls(run.folder_with_results()?)),
-            Standing::Failed => bail!(BadUsage(format!(
+        let plan = RunPlan {
+            purpose: RunPurpose::Preflight,
+            required_faults: RequiredFaults::None,
+            ..RunPlan::default()
+        };
+        let finished = FinishedRun {
+            spec: &spec,
+            child: &run,
+            evidence: &evidence,
+            error: "",
+            was_cut_short: false,
+        };
+        // The files of this run are deleted below.
+        let outcome = RunOutcome { folder: None, ..read_outcome(&self.folder, plan, &finished) };
+        match RunStatus::of_run(&evidence, &Occurrence::all_of(&outcome.clone().into(), accepted)) {
+            // The run shows which refused system calls the system tolerates.
+            RunStatus::Valid => driver.record(vec![outcome]),
+            RunStatus::Failed => bail!(BadUsage(format!(
                 "the run is {evidence} without a crash\nhint: `{} shrink` for such runs",
                 program::command()
             ))),
@@ -248,42 +257,39 @@ pub(crate) fn crash_points(runs: &ChildRuns, args: &CrashPointsSpec) -> anyhow::
         .or_beside(subject.adapter.as_deref())
         .read()?
         .and_documented(&subject.description)?;
-    let mut judge = Judge::default();
-    judge.has_own_load = subject.description.has_own_load();
-    judge.history.commit = current_commit();
-    judge.untested.waived.extend(args.waivers.waive.iter().cloned());
-    for entry in &accepted.entries {
-        EntryReport::new(entry, entry.mismatch(subject.name(), &BTreeMap::new()))
-            .add_to(&mut judge.acceptance.entries);
-    }
-    let can_run =
-        judge.untested.check_run(&Machine::probe(Some(&folder))?, &spec, &subject.description);
+    let mut campaign = Campaign { accepted: accepted.clone(), ..Campaign::default() };
+    campaign.history.commits.extend(current_commit());
+    let reports = accepted
+        .entries
+        .iter()
+        .map(|it| EntryReport::new(it, it.mismatch(subject.name(), &BTreeMap::new())));
+    campaign.journal.entry_reports.extend(reports);
+    campaign.request.expected.has_own_load = subject.description.has_own_load();
+    let untested = &mut campaign.request.untested;
+    untested.waived.extend(args.waivers.waive.iter().cloned());
+    let can_run = untested.check_run(&Machine::probe(Some(&folder))?, &spec, &subject.description);
+    // The crash point is the trigger of a finding, so the driver gets no experiments.
+    let mut driver = Driver::new(runs, &folder, campaign, |_| {});
+    driver.jobs = jobs;
     let length = (spec.time_limit / 4).min(LENGTH_MAX);
     let end = spec.time_limit - length * 3 / 2;
     let search = Search { spec, fault: args.crash.fault(), length, end, folder };
     let moments =
-        if can_run { search.moments(runs, args, &accepted, &mut judge)? } else { Vec::new() };
-    let mut source = Moments::new(&search, judge, &moments, began + args.budget, args.findings);
-    let folder = &search.folder;
-    // The moment is the trigger of a finding, so it needs no experiments.
-    let triage = Triage::new(folder.clone(), BTreeMap::new(), |_| {});
-    let mut driver = Driver::new(runs, folder, &accepted, triage, jobs);
+        if can_run { search.moments(runs, args, &accepted, &mut driver)? } else { Vec::new() };
+    let mut source = Moments::new(&search, &moments, began + args.budget, args.findings);
+
     driver.run(&mut source, JobLimits { jobs, ..JobLimits::ONE_AT_A_TIME })?;
-    let judge = source.judge();
-    if judge.valid > 0 && judge.findings.counting().next().is_none() {
+    let evaluation = driver.evaluation();
+    if evaluation.counts.valid > 0 && evaluation.failures().next().is_none() {
         let specs = vec![subject.applied_to(search.spec.clone())];
         let tests_disks = args.crash == CrashKind::PowerLoss;
-        judge.controls.make(
-            runs,
-            folder,
-            &Controlled {
-                system: &subject.description,
-                setting: String::new(),
-                specs,
-                tests_disks,
-            },
-        )?;
+        driver.run_controls(&[ControlGroup {
+            system: &subject.description,
+            setting: String::new(),
+            specs,
+            tests_disks,
+        }])?;
     }
     driver.explain(&mut source, Duration::ZERO, Duration::ZERO)?;
-    source.publish(!runs.is_stopped(), began.elapsed())
+    source.publish(driver.finish(), !runs.is_stopped(), began.elapsed())
 }

@@ -1,50 +1,44 @@
-//! The moments of a run as the source of a night. Each moment that is tried needs a verdict.
+//! The crash points of a run as a [`RunSource`]. Each crash point counts as a case of its own.
 
-use std::collections::BTreeSet;
 use std::io;
 use std::time::{Duration, Instant};
 
 use maud::html;
 use platform::output;
 use quick_junit::Report;
-use record::{EVENT, FaultRecord};
+
 use report::{disk_losses, files, recorded_run, words};
 use sealed::triggers::Trigger;
 
 use super::{Crashed, Search};
+use crate::evaluation::{Campaign, CampaignFacts, Evaluation, RunCounts, RunStatus};
 use crate::executor::folder::{INDEX, JUNIT};
-use crate::executor::jobs::{EndedJob, Job};
-use crate::failure::FaultEffects;
-use crate::night::bug_report;
-use crate::night::driver::Source;
-use crate::night::green::Standing;
-use crate::night::judge::{Judge, Purpose};
-use crate::night::triage::Triage;
+use crate::executor::jobs::EndedJob;
+use crate::outcome::RunPurpose;
 use crate::render::page::page;
 use crate::run::process::command_line::{quoted, with_arguments};
+use crate::scheduling::{FollowUps, PlannedRun, RequiredFaults, RunFeedback, RunSource};
 
+/// The crash points that a search tries, and its progress.
 pub(super) struct Moments<'a> {
     search: &'a Search,
-    judge: Judge,
     all: &'a [Trigger],
     waiting: std::slice::Iter<'a, Trigger>,
-    /// The names of the jobs that have not ended.
-    running: BTreeSet<String>,
+    /// Number of crash points whose runs have ended.
+    tried: u64,
     deadline: Instant,
+    /// The duration of the longest run so far, as an estimate for the next run.
     longest: Duration,
-    /// The lines about each moment that has failed.
+    /// A text for the terminal about each crash point that has failed.
     failed: Vec<String>,
+    /// The option `--findings`: no further run starts after this many crash points have failed.
     failed_max: usize,
-    /// The scenario of a moment could not be written.
+    /// The error from writing the scenario of a crash point, which ends the search.
     error: Option<io::Error>,
 }
 
-impl Source for Moments<'_> {
-    fn judge(&mut self) -> &mut Judge {
-        &mut self.judge
-    }
-
-    fn next(&mut self, _: &mut Triage) -> Vec<Job> {
+impl RunSource for Moments<'_> {
+    fn next(&mut self, _: &Evaluation, _: &mut FollowUps) -> Vec<PlannedRun> {
         if self.error.is_some()
             || self.failed.len() >= self.failed_max
             || Instant::now() + self.longest > self.deadline
@@ -52,70 +46,66 @@ impl Source for Moments<'_> {
             return Vec::new();
         }
         let job = self.waiting.next().map(|moment| self.search.job(moment, None));
-        let job = job.and_then(|job| job.map_err(|error| self.error = Some(error)).ok());
-        self.running.extend(job.iter().map(|job| job.name.clone()));
-        Vec::from_iter(job)
-    }
-
-    fn discards(&mut self, EndedJob { job, .. }: &EndedJob) -> bool {
-        self.failed.len() >= self.failed_max && self.running.contains(&job.name)
-    }
-
-    fn purpose(&self, ended: &EndedJob) -> Purpose {
-        let is_crash = |fault: &FaultRecord| {
-            fault.parameters[EVENT] == ended.job.name && fault.installed_time.is_some()
+        let Some(job) = job.and_then(|job| job.map_err(|error| self.error = Some(error)).ok())
+        else {
+            return Vec::new();
         };
-        match self.running.contains(&ended.job.name) {
-            // The crash may prevent the run's own faults.
-            true if faults(ended).iter().any(is_crash) => Purpose::Case(FaultEffects::Optional),
-            true => Purpose::Case(FaultEffects::Required),
-            false => Purpose::FollowUp,
-        }
+        let name = job.name.clone();
+        let mut planned = PlannedRun::new(job, RunPurpose::Case(name.clone()));
+        planned.plan.required_faults = RequiredFaults::CrashAt(name);
+        vec![planned]
     }
 
-    fn learn(&mut self, ended: &EndedJob, standing: Option<&Standing>) -> anyhow::Result<bool> {
-        let EndedJob { job: Job { name, spec, .. }, run, evidence, .. } = ended;
-        let Some(standing) = standing else { return Ok(false) };
-        self.running.remove(name);
-        self.longest = self.longest.max(run.took);
-        let is_accepted = *standing != Standing::Failed && !evidence.failures.is_empty();
+    fn learn(&mut self, ended: &EndedJob, feedback: &RunFeedback<'_>) -> anyhow::Result<bool> {
+        let RunFeedback { outcome, status, .. } = feedback;
+        let Some(name) = outcome.case() else { return Ok(false) };
+        let evidence = &outcome.evidence;
+        self.tried += 1;
+        self.longest = self.longest.max(ended.run.took);
+        let is_accepted = *status != RunStatus::Failed && !evidence.failures.is_empty();
         let remark = if is_accepted { ", accepted" } else { "" };
-        output::note(&format!("{}: {name}: {evidence}{remark}", self.judge.runs));
-        if *standing == Standing::Failed {
-            let model =
-                disk_losses::model_of(&faults(ended)).map(|model| format!("\n  it {model}"));
-            let scenario = quoted(spec.scenario.clone().unwrap_or_default().as_os_str());
+        output::note(&format!("{}: {name}: {evidence}{remark}", self.tried));
+        if *status == RunStatus::Failed {
+            let faults = Vec::from_iter(
+                ended.run.folder.iter().flat_map(|run| recorded_run::faults(run)).flatten(),
+            );
+            let model = disk_losses::model_of(&faults).map(|model| format!("\n  it {model}"));
+            let scenario = quoted(ended.job.spec.scenario.clone().unwrap_or_default().as_os_str());
             let command = with_arguments(&[format!("--scenario {scenario}")]);
             self.failed.push(format!(
                 "\n{} of {name}: {evidence}{}\n  {command}\n",
                 self.search.fault,
                 model.unwrap_or_default()
             ));
-        } else if *standing == Standing::Valid && !is_accepted {
-            run.remove();
+        } else if *status == RunStatus::Valid && !is_accepted {
+            ended.run.remove();
         }
         Ok(!is_accepted)
     }
 
-    fn save(&mut self) -> anyhow::Result<()> {
-        bug_report::write_all(&self.search.folder, &mut self.judge, &|_| Vec::new())
+    // `crash-points` cannot be continued, so it has no state to save.
+    fn is_save_due(&self) -> bool {
+        false
+    }
+
+    fn save(&mut self, _: &Campaign, _: &Evaluation) -> anyhow::Result<()> {
+        Ok(())
     }
 }
 
 impl<'a> Moments<'a> {
     pub(super) fn new(
         search: &'a Search,
-        judge: Judge,
+
         all: &'a [Trigger],
         deadline: Instant,
         failed_max: u32,
     ) -> Moments<'a> {
         Moments {
             search,
-            judge,
             all,
             waiting: all.iter(),
-            running: BTreeSet::new(),
+            tried: 0,
             deadline,
             longest: Duration::ZERO,
             failed: Vec::new(),
@@ -124,25 +114,35 @@ impl<'a> Moments<'a> {
         }
     }
 
-    /// Writes the views of the conclusion.
-    pub(super) fn publish(mut self, is_finished: bool, took: Duration) -> anyhow::Result<Crashed> {
+    /// Evaluates `campaign`, and writes its page, its Markdown summary and its JUnit file.
+    pub(super) fn publish(
+        self,
+        mut campaign: Campaign,
+        is_finished: bool,
+        took: Duration,
+    ) -> anyhow::Result<Crashed> {
         self.error.map_or(Ok(()), Err)?;
         let folder = &self.search.folder;
-        self.judge.compare("this run", std::iter::empty());
-        let conclusion = self.judge.conclude(is_finished, None).without_code_3();
-        let Judge { runs, valid, unknown, failed, .. } = self.judge;
+        campaign.compare("this run", std::iter::empty());
+        let evaluation =
+            campaign.evaluate(&CampaignFacts { is_finished, ..CampaignFacts::default() });
+        let RunCounts { runs, valid, unknown, errors, .. } = evaluation.counts;
         let [runs, all, valid, undecided] =
-            [runs, self.all.len() as u64, valid, unknown + failed].map(words::count);
+            [runs, self.all.len() as u64, valid, unknown + errors].map(words::count);
         let tried =
             format!("{runs} of {all} moments in {}", words::duration(took.as_nanos() as u64));
         let totals = format!("Tried {tried}: {valid} valid, {undecided} undecided.");
-        let title = format!("Crash points: {}", conclusion.word());
-        conclusion.markdown(&title, &totals, "".as_ref()).publish(folder)?;
-        let top = conclusion.page_top(conclusion.word(), "crash points", html! { p { (totals) } });
+        let title = format!("Crash points: {}", evaluation.verdict_word());
+        evaluation.markdown(&title, &totals, "".as_ref()).publish(folder)?;
+        let top = evaluation.page_top(
+            evaluation.verdict_word(),
+            "crash points",
+            html! { p { (totals) } },
+        );
         files::write_atomically(&folder.join(INDEX), page(&title, top, "Breakwater").as_bytes())?;
 
         let mut report = Report::new("crash-points");
-        report.add_test_suite(conclusion.search_tests(self.search.fault, &self.judge));
+        report.add_test_suite(evaluation.search_tests(self.search.fault, campaign.seconds));
         files::write_atomically(
             &folder.join(JUNIT),
             ::report::junit::serialize(report)?.as_bytes(),
@@ -150,14 +150,11 @@ impl<'a> Moments<'a> {
 
         let summary = format!(
             "tried     {tried}\nvalid     {valid}\nundecided {undecided}\n{}index       {}\n{}",
-            conclusion.terminal(folder),
+            evaluation.terminal(folder),
             folder.join(INDEX).display(),
-            self.failed.concat()
+            // Runs that were under way when the last wanted failure arrived are only in the table above.
+            self.failed[..self.failed.len().min(self.failed_max)].concat()
         );
-        Ok(Crashed { tally: conclusion.tally(), summary })
+        Ok(Crashed { tally: evaluation.tally(), summary })
     }
-}
-
-fn faults(ended: &EndedJob) -> Vec<FaultRecord> {
-    ended.run.folder.iter().flat_map(|run| recorded_run::faults(run)).flatten().collect()
 }

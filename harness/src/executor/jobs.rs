@@ -122,7 +122,7 @@ pub(crate) fn execute(
         pool.wait(Some(Instant::now() + POLL_INTERVAL))?;
         while let Some((running, run)) = pool.take_ended(|running| running.job.keeps_order) {
             if !running.job.is_short {
-                overruns.add_unlimited(run.took);
+                overruns.set_duration_of_full_run(run.took);
             } else if running.stopped.is_none() {
                 overruns.add(run.took);
             }

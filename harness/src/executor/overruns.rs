@@ -27,7 +27,7 @@ impl ShortRunLimit {
         self.total += took;
     }
 
-    pub(crate) fn add_unlimited(&mut self, took: Duration) {
+    pub(crate) fn set_duration_of_full_run(&mut self, took: Duration) {
         self.unlimited = took;
     }
 
@@ -53,7 +53,7 @@ mod tests {
     #[test]
     fn the_first_sealed_run_of_a_slow_system_gets_more_time() {
         let mut overruns = ShortRunLimit::default();
-        overruns.add_unlimited(Duration::from_secs(60));
+        overruns.set_duration_of_full_run(Duration::from_secs(60));
         assert_eq!(overruns.limit().as_secs(), 480);
     }
 }

@@ -1,4 +1,16 @@
-//! Renders results for people.
+//! Renders the results of campaigns for people and for CI systems. Nothing here decides a result.
+//!
+//! | file | output |
+//! |---|---|
+//! | `table` | the table of results: on the terminal, in Markdown, in JUnit XML and in HTML |
+//! | `finding_page` | the page, the Markdown text and the scenario file of each finding |
+//! | `live_findings` | the messages about new findings while a search runs |
+//! | `portable_command` | commands that repeat a run in a fresh checkout |
+//! | `page`, `markdown` | the frame of an HTML page, and Markdown with escaped text |
 
+pub(crate) mod finding_page;
+pub(crate) mod live_findings;
 pub(crate) mod markdown;
 pub(crate) mod page;
+pub(crate) mod portable_command;
+pub(crate) mod table;

@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 
 use super::GROUP;
 use super::page::FUNCTIONS;
-use super::state::{self, FINDINGS, SKIPPED, State};
+use super::state::{self, FINDINGS, SKIPPED, State, verdict_words};
+use crate::evaluation::COMPARED_MAX;
 use crate::executor::archive::{ExportedCampaign, Pruned, Retention};
 use crate::executor::file_tree::{copy_file, entries};
 use crate::executor::folder::{CampaignFolder, CampaignFolders, INDEX};
-use crate::night::bug_report;
-use crate::night::history::NIGHTS_MAX;
+use crate::render::finding_page;
 use crate::run::records::find_runs::find_runs;
 use crate::scenario::Scenario;
 
@@ -37,8 +37,10 @@ pub(super) fn compare(state: &mut State, folder: &Path, nights: &CampaignFolders
         |night: &CampaignFolder| folder.parent() != Some(nights.path()) || night.age() < own.age();
     let earlier =
         searches(nights.dated().filter(is_earlier)).filter(|it| it.state.has_system_of(state));
-    let earlier = Vec::from_iter(earlier.take(NIGHTS_MAX));
-    state.judge.compare(own.name(), earlier.iter().map(|it| (it.night.name(), &it.state.judge)));
+    let earlier = Vec::from_iter(earlier.take(COMPARED_MAX));
+    state
+        .campaign
+        .compare(own.name(), earlier.iter().map(|it| (it.night.name(), &it.state.campaign)));
 }
 
 /// Whether a search writes the file that has this path below its folder.
@@ -52,7 +54,7 @@ pub(crate) fn is_own(night: &CampaignFolder, file: &Path) -> bool {
             && Scenario::read(&night.path.join(file)).is_err()
     };
     [state::FILE, FINDINGS, FUNCTIONS, SKIPPED].iter().any(|name| file == Path::new(name))
-        || bug_report::is_own(file)
+        || finding_page::is_own(file)
         || is_plan()
 }
 
@@ -92,23 +94,23 @@ pub(crate) fn export(
         let search = night.path.clone();
         let mut files = plans(&search)?;
 
-        bug_report::export(&search, &site.campaign(night.name()).path)?;
+        finding_page::export(&search, &site.campaign(night.name()).path)?;
         files.retain(|file| is_own(&night, file.strip_prefix(&search).unwrap_or(file)));
         files.extend([INDEX, FINDINGS, FUNCTIONS].map(|file| search.join(file)));
         for file in files.iter().filter(|file| file.exists()) {
             copy_file(file, &search, &site.campaign(night.name()).path)?;
         }
-        let runs = state.judge.findings.shown_runs();
-        let conclusion = state.conclusion();
+        let evaluation = state.evaluate();
+        let runs = evaluation.linked_folders();
         let kept = find_runs(&search);
         let kept = kept.iter().filter_map(|run| run.strip_prefix(&search).ok()?.to_str());
         nights.push(ExportedCampaign {
             name: night.name().to_owned(),
             age: night.age(),
-            exit: conclusion.tally().exit(),
-            word: state.word(&conclusion),
-            totals: format!("Runs of {}: {}", state.system, state.effort()),
-            failures: conclusion.failing().map(|item| item.title.clone()).collect(),
+            exit: evaluation.tally().exit(),
+            word: verdict_words(&evaluation),
+            totals: format!("Runs of {}: {}", state.system, state.effort(&evaluation.counts)),
+            failures: evaluation.failing_items().map(|item| item.title.clone()).collect(),
             further_runs: kept.map(str::to_owned).filter(|run| !runs.contains(run)).collect(),
             runs,
         });

@@ -26,7 +26,7 @@ use super::storms::Storms;
 use super::strategy::Started;
 use super::switches::{Kind, Pairs, Switch};
 use crate::failure::Failure;
-use crate::night::trial::GeneratedCase;
+use crate::outcome::GeneratedCase;
 use crate::scenario::BegunStep;
 
 /// The beginning of the behaviours that are assertions.

@@ -220,21 +220,19 @@ mod tests {
     fn a_named_fault_that_never_acts_fails_the_search_unless_it_is_waived() {
         use super::super::state::State;
 
-        let code = |state: &State| state.conclusion().tally().exit_code();
+        let code = |state: &State| state.evaluate().tally().exit_code();
         let mut state = State::new("db".to_owned(), None, 0);
         state.is_unfinished = false;
-        state.judge.count(
-            None,
-            &Default::default(),
-            &crate::failure::Evidence::example(&["kill"], &[]),
-            &[],
-            false,
-        );
+        state
+            .campaign
+            .journal
+            .runs
+            .push(crate::evaluation::tests::outcome("set", &["kill"], &[]).into());
         state.corpus.coverage.add("set", &[fault("wipe", FaultOutcome::Indeterminate)], &[], &[]);
         assert_eq!(code(&state), 0);
         state.scope.faults = Some(vec!["kill".to_owned(), "wipe".to_owned()]);
         assert_eq!(code(&state), 2);
-        state.judge.untested.waived.insert("wipe".to_owned());
+        state.campaign.request.untested.waived.insert("wipe".to_owned());
         assert_eq!(code(&state), 0);
     }
 

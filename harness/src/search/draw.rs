@@ -20,7 +20,7 @@ use super::sites::{Sites, Window};
 use super::storms;
 use super::strategy::Started;
 use super::switches::{Chooser, Kind, Offer, Switch, Switches};
-use crate::night::trial::GeneratedCase;
+use crate::outcome::GeneratedCase;
 use crate::run::spec::{Ending, FinalReads, SpareClients};
 use crate::run::{RunSpec, World, combined};
 

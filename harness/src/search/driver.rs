@@ -13,10 +13,9 @@ use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::{CampaignFolders, INDEX};
 use crate::executor::jobs::JobLimits;
 use crate::executor::machine::Machine;
-use crate::night::driver::Driver;
-use crate::night::triage::Triage;
 use crate::run::World;
 use crate::run::prepare::subject::Subject;
+use crate::scheduling::{Driver, RunSource, ScenarioTarget};
 
 /// The surroundings of a search.
 pub(super) struct Setting<'a> {
@@ -37,17 +36,28 @@ pub(super) struct Setting<'a> {
 }
 
 /// Searches until the budget is used up or there are enough findings, and explains those.
-pub(super) fn search(mut hunt: Hunt<'_>, setting: &Setting<'_>) -> anyhow::Result<Hunted> {
+pub(super) fn search(
+    mut hunt: Hunt<'_>,
+    mut driver: Driver<'_>,
+    setting: &Setting<'_>,
+) -> anyhow::Result<Hunted> {
     if setting.can_run {
-        make_runs(&mut hunt, setting)?;
+        run_phases(&mut hunt, &mut driver, setting)?;
     }
+    driver.save(&mut hunt)?;
+    hunt.state.campaign = driver.finish();
     if !hunt.budget.search.is_zero() {
         // The search may have given up the sealed world, and with it some faults.
-        preflight::fit_to(setting.machine, &mut hunt.search.plan, &mut hunt.state.judge.untested);
+        preflight::fit_to(
+            setting.machine,
+            &mut hunt.search.plan,
+            &mut hunt.state.campaign.request.untested,
+        );
     }
     let folder = hunt.folder;
     archive::compare(&mut hunt.state, folder, setting.earlier);
-    let (mut tally, text) = summary::publish(&mut hunt.state, folder)?;
+    let (evaluation, text) = summary::publish(&hunt.state, folder)?;
+    let mut tally = evaluation.tally();
     match &hunt.shard {
         // It stays unfinished, and a scheduler may try another machine.
         Some(_) if hunt.has_given_up() => tally.add(Exit::HarnessFailure),
@@ -59,25 +69,24 @@ pub(super) fn search(mut hunt: Hunt<'_>, setting: &Setting<'_>) -> anyhow::Resul
         folder.display(),
         folder.join(INDEX).display()
     );
-    Ok(Hunted::new(folder, &hunt.state, tally, text))
+    Ok(Hunted::new(folder, &evaluation, tally, text))
 }
 
-fn make_runs(hunt: &mut Hunt<'_>, setting: &Setting<'_>) -> anyhow::Result<()> {
+fn run_phases(
+    hunt: &mut Hunt<'_>,
+    driver: &mut Driver<'_>,
+    setting: &Setting<'_>,
+) -> anyhow::Result<()> {
     let Setting { runs, subject, .. } = *setting;
-    let Hunt { folder, accepted, budget, .. } = *hunt;
-    let runs_before = hunt.state.judge.runs;
+    let budget = hunt.budget;
+    let runs_before = driver.evaluation().counts.runs;
     let was_unfinished = std::mem::replace(&mut hunt.state.is_unfinished, true);
-    // The programs may have changed since the last command. A shard only finishes its own night.
-    let begins_anew = hunt.shard.is_none() && !budget.search.is_zero();
-    if begins_anew {
-        hunt.state.judge.ledger.get_or_insert_default().begin_anew();
-    }
     let plan = &hunt.search.plan;
     let world = plan.world;
     let mut baseline = plan.space.baseline();
     baseline.may_seal &= world != Some(World::Real);
-    let triage = Triage::new(folder.to_owned(), [(subject.name(), baseline)].into(), status::print);
-    let mut driver = Driver::new(runs, folder, accepted, triage, plan.places.busy());
+    driver.allow_experiments([(subject.name(), baseline)].into());
+    driver.jobs = plan.places.busy();
     driver.finish_by = Some(budget.finish_by);
     let limits = JobLimits {
         jobs: plan.places.jobs_max(plan.world),
@@ -90,28 +99,26 @@ fn make_runs(hunt: &mut Hunt<'_>, setting: &Setting<'_>) -> anyhow::Result<()> {
         super::simulated::beside(hunt, setting.origin.as_deref(), |hunt| driver.run(hunt, limits))?;
     #[cfg(not(feature = "simulation"))]
     let is_whole = driver.run(hunt, limits).map(|()| true)?;
+    driver.record(hunt.take_own_outcomes());
     hunt.status = None;
     status::clear();
     if !budget.search.is_zero() && budget.cpu.is_none() {
-        driver.make_up_for_misses(hunt, true)?;
-        let (bug, programs) = (hunt.state.bug.clone(), hunt.state.scope.programs.clone());
+        driver.retry_inconclusive(hunt, true)?;
+        let (bug, programs) = (hunt.state.bug.as_deref(), hunt.state.scope.programs.as_deref());
         for &position in setting.entries {
             if hunt.is_for_this_shard(position) && Instant::now() < budget.finish_by {
-                driver.try_entry(
-                    hunt,
+                driver.run_accepted_scenario(
                     position,
-                    subject,
-                    bug.as_deref(),
-                    programs.as_deref(),
-                    world,
+                    &ScenarioTarget { subject, bug, programs, world },
                 )?;
             }
         }
     }
-    let is_idle = hunt.state.judge.runs == runs_before && !runs.is_stopped();
+    let evaluation = driver.evaluation();
+    let is_idle = evaluation.counts.runs == runs_before && !runs.is_stopped();
     // A shard may have used its budget before it was stopped, and a budget of 0 s only explains.
-    let needs_runs = runs_before == 0 || begins_anew;
-    if is_idle && needs_runs && hunt.state.judge.findings.counting().next().is_none() {
+    let needs_runs = runs_before == 0 || hunt.shard.is_none() && !budget.search.is_zero();
+    if is_idle && needs_runs && evaluation.failures().next().is_none() {
         output::note("no run fits into the budget\nhint: a larger --budget");
     }
     let stays_unfinished =

@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 use report::exit_code::{Exit, Tally};
 use serde::{Deserialize, Serialize};
 
-use super::state::State;
-use crate::night::bug_report;
+use crate::evaluation::{Evaluation, finding_file};
 
 /// A search that has ended.
 #[derive(Debug, Serialize, Deserialize)]
@@ -56,19 +55,24 @@ impl Hunted {
         );
     }
 
-    pub(super) fn new(folder: &Path, state: &State, tally: Tally, summary: String) -> Hunted {
-        let counting = (1..).zip(&state.judge.findings.0).filter(|(_, finding)| finding.counts());
-        let findings = counting.map(|(number, finding)| Found {
-            title: finding.title().to_owned(),
-            summary: finding.summary.clone(),
-            command: finding.command.clone(),
-            run: finding.smallest().folder.as_ref().map(|run| folder.join(run)),
-            page: folder.join(bug_report::file(number, "html")),
+    pub(super) fn new(
+        folder: &Path,
+        evaluation: &Evaluation,
+        tally: Tally,
+        summary: String,
+    ) -> Hunted {
+        let failures = (1..).zip(&evaluation.findings).filter(|(_, finding)| finding.is_failure());
+        let findings = failures.map(|(number, finding)| Found {
+            title: finding.title(),
+            summary: finding.smallest.primary().summary.clone(),
+            command: finding.smallest.run.local_command().to_owned(),
+            run: finding.smallest.run.folder.as_ref().map(|run| folder.join(run)),
+            page: folder.join(finding_file(number, "html")),
         });
         Hunted {
             exit_code: tally.exit_code(),
             folder: folder.to_owned(),
-            runs: state.judge.runs,
+            runs: evaluation.counts.runs,
             findings: findings.collect(),
             summary,
             tally,

@@ -9,10 +9,11 @@ use super::archive::{compare, plans};
 use super::state::State;
 use super::{page, summary};
 use crate::acceptance::Accepted;
+use crate::acceptance::EntryReport;
 use crate::executor::file_tree::copy_file;
 use crate::executor::folder::CampaignFolders;
 use crate::executor::shards::{Merged, MergedCampaign, Part};
-use crate::night::expected::EntryReport;
+use crate::render::finding_page::FindingPages;
 
 /// Writes the state and the pages of `night`, with the runs of its findings.
 pub(crate) fn merge(
@@ -31,20 +32,22 @@ pub(crate) fn merge(
                 continue;
             }
         };
-        if !state.judge.has_verdicts() {
+        let alone = state.evaluate();
+        if !alone.has_conclusive_run() {
             merged.problems.push(format!(
                 "{} has judged no run: {}",
                 part.name(),
-                state.conclusion().word()
+                alone.verdict_word()
             ));
         }
-        state.judge.move_to(night, part, accepted);
+        state.campaign = state.campaign.with_merged_paths(part, night);
         let fixed = state.settings.split(',').filter_map(|setting| setting.trim().split_once('='));
         let fixed = fixed.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-        for entry in &accepted.entries {
-            EntryReport::new(entry, entry.mismatch(&state.system, &fixed))
-                .add_to(&mut state.judge.acceptance.entries);
-        }
+        let reports = accepted
+            .entries
+            .iter()
+            .map(|it| EntryReport::new(it, it.mismatch(&state.system, &fixed)));
+        state.campaign.journal.entry_reports.extend(reports);
         for plan in plans(&part.folder)? {
             copy_file(&plan, &part.folder, night)?;
         }
@@ -56,7 +59,8 @@ pub(crate) fn merge(
     let mut whole = whole.unwrap_or_else(|| State::new(String::new(), None, 0));
 
     whole.merged = Some(merged.clone());
-    whole.judge.take_over_runs(parts, night)?;
+    whole.campaign.accepted.entries.extend(accepted.entries.iter().cloned());
+    whole.campaign = whole.campaign.with_files_of(parts, night)?;
     // This machine may lack the programs.
     if let Some(listing) = parts
         .iter()
@@ -66,6 +70,9 @@ pub(crate) fn merge(
     }
 
     compare(&mut whole, night, folder);
-    let (tally, text) = summary::publish(&mut whole, night)?;
-    Ok(MergedCampaign { merged, tally, headline: None, text })
+    let (evaluation, coverage) = (whole.evaluate(), &whole.corpus.function_coverage);
+    FindingPages::default()
+        .write(night, &mut whole.campaign, &evaluation, &|trace| coverage.rare_calls(trace))?;
+    let (evaluation, text) = summary::publish(&whole, night)?;
+    Ok(MergedCampaign { merged, tally: evaluation.tally(), headline: None, text })
 }

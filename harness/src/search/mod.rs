@@ -4,13 +4,13 @@
 //! Search ── next ──> several workloads, drawn options, and a chain of episodes ──> a run ──┬──┐
 //!   ^                                                                                      │  │
 //!   └── Corpus: the pairs so far; the sites in the nodes' code, and what leads to each <───┘  │
-//! simulated clusters of the store, one after the other ─────> the judge of `night` <──────────┘
+//! simulated clusters of the store, one after the other ─────> `scheduling` <──────────────────┘
 //! ```
 //!
 //! The description of the system gives all choices (`space`); no name of a system matters.
 //! A run is a set of `switches`, its times follow from what earlier runs have `measured`, and
 //! `untried` says what no run has had.
-//! `source` hands the runs to the night and learns from them,
+//! `source` hands the runs to `scheduling` and learns from them,
 //! and `steering` keeps the search away from known findings. The `State` is written every few seconds,
 //! and a later command can continue from it.
 

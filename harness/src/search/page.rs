@@ -6,8 +6,9 @@ use report::words;
 
 use super::coverage::Gap;
 use super::function_coverage::FunctionCoverage;
-use super::state::State;
+use super::state::{State, verdict_words};
 use super::untried;
+use crate::evaluation::Evaluation;
 use crate::render::page::page;
 
 /// The file with all functions.
@@ -17,19 +18,18 @@ const NAMES_IN_MODULE_MAX: usize = 60;
 const NAMES_MAX: usize = 8_000;
 
 /// Renders the page. The functions are there once the search `has_ended`.
-pub(super) fn render(state: &State, has_ended: bool) -> String {
-    let conclusion = state.conclusion();
+pub(super) fn render(state: &State, evaluation: &Evaluation, has_ended: bool) -> String {
     let gaps = &state.gaps();
     let news = state.curve();
-    let headline = match state.judge.findings.counting().count() {
-        0 => words::sentence(state.word(&conclusion)),
+    let headline = match evaluation.failures().count() {
+        0 => words::sentence(verdict_words(&evaluation)),
         count => words::counted(count as u64, "finding"),
     };
     let title = format!("{headline} in {}", state.system);
     let most = news.iter().max().unwrap_or(&0);
-    let totals = html! { p { "Runs: " (state.effort()) "." } };
+    let totals = html! { p { "Runs: " (state.effort(&evaluation.counts)) "." } };
     let body = html! {
-        (conclusion.page_top(&headline, &format!("search of {}", state.system), totals))
+        (evaluation.page_top(&headline, &format!("search of {}", state.system), totals))
         section #progress {
             h2 { "New behaviours over time" }
             p { "The number of log lines, functions and other things that a run showed for the first time." }
@@ -43,7 +43,7 @@ pub(super) fn render(state: &State, has_ended: bool) -> String {
         @if has_ended { (functions(&state.corpus.function_coverage)) }
         section #coverage {
             h2 { "What no run tried" }
-            ul { @for sentence in untried::sentences(state, gaps) { li { (words::sentence(&sentence)) } } }
+            ul { @for sentence in untried::sentences(state, evaluation, gaps) { li { (words::sentence(&sentence)) } } }
             div.scroll tabindex="0" role="region" aria-label="coverage" { table {
                 thead { tr { th { "fault" } th { "never with the workload" } th { "never during" } } }
                 tbody { @for missing in gaps { (gap(missing)) } }

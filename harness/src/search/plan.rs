@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::places::Places;
 use super::space::Space;
 use super::trial::INTERVAL_MIN;
-use crate::night::trial::GeneratedCase;
+use crate::outcome::GeneratedCase;
 use crate::run::prepare::subject::Subject;
 use crate::run::{RunSpec, World};
 

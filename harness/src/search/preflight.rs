@@ -16,22 +16,22 @@ use super::chain::RESTARTS;
 use super::measured::Measured;
 use super::plan::Plan;
 use super::trial::INTERVAL_MIN;
-use crate::acceptance::Accepted;
+
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::RUNS;
 use crate::executor::machine::Machine;
 use crate::executor::pool::{ChildRun, Pool, Request};
-use crate::executor::run_record::relative;
+
+use crate::evaluation::Untested;
 use crate::failure::{CRASH, Evidence, FaultEffects, RECOVERY, SPIN};
-use crate::night::finding::{Finding, JudgedRun};
-use crate::night::trial::GeneratedCase;
-use crate::night::untested::Untested;
+use crate::outcome::{GeneratedCase, RunOutcome, RunPurpose};
 use crate::run::nodes::cluster::{REPORT_INTERVAL, WAITING};
 use crate::run::prepare::fit::refusal;
 use crate::run::random_seed;
 use crate::run::sealed_world::repetition;
 use crate::run::spec::SpareClients;
 use crate::run::{RunSpec, World};
+use crate::scheduling::{FinishedRun, RunPlan, read_outcome};
 use crate::usage::BadUsage;
 
 const TIME_LIMIT: Duration = Duration::from_secs(2);
@@ -110,10 +110,9 @@ pub(super) fn run(
     folder: &Path,
     plan: &mut Plan,
     measured: &mut Measured,
-    accepted: &Accepted,
-) -> anyhow::Result<Vec<Finding>> {
+) -> anyhow::Result<Vec<RunOutcome>> {
     let world = plan.world.unwrap_or(World::Real);
-    let Some(first) = attempt(runs, folder, plan, measured, accepted, world, None)? else {
+    let Some(first) = attempt(runs, folder, plan, measured, world, None)? else {
         return Ok(Vec::new());
     };
     if !first.works {
@@ -130,9 +129,7 @@ pub(super) fn run(
         return Ok(first.found);
     }
     let timeout = SEALED_TIMEOUT + measured.start() * SEALED_SLOWDOWN;
-    let Some(sealed) =
-        attempt(runs, folder, plan, measured, accepted, World::Sealed, Some(timeout))?
-    else {
+    let Some(sealed) = attempt(runs, folder, plan, measured, World::Sealed, Some(timeout))? else {
         return Ok(first.found);
     };
     if sealed.is_spoilt_by_its_world(&first) {
@@ -175,7 +172,8 @@ struct Attempt {
     summary: String,
     command: String,
 
-    found: Vec<Finding>,
+    /// The outcome of the run, if the run has failed.
+    found: Vec<RunOutcome>,
 }
 
 impl Attempt {
@@ -223,7 +221,6 @@ fn attempt(
     root: &Path,
     plan: &Plan,
     measured: &mut Measured,
-    accepted: &Accepted,
     world: World,
     timeout: Option<Duration>,
 ) -> anyhow::Result<Option<Attempt>> {
@@ -239,7 +236,7 @@ fn attempt(
 
     let mut deadline = timeout.map(|timeout| Instant::now() + timeout);
     let mut pool = Pool::new(runs, 1);
-    pool.start((), Request::new(spec, &out))?;
+    pool.start((), Request::new(spec.clone(), &out))?;
     let mut awaited = String::new();
     let run = loop {
         let next_look = Instant::now() + REPORT_INTERVAL / 4;
@@ -264,16 +261,20 @@ fn attempt(
     let mut attempt = Attempt::new(command, &run);
     // Services without assertions can still crash.
     attempt.works |= plan.space.description.has_own_load() && attempt.is_made;
-    if let Some(folder) = run.folder.as_ref().and_then(|folder| relative(root, folder))
-        && run.results.is_some()
-    {
-        let judged = JudgedRun { root, folder: &folder, case: None, evidence: &attempt.evidence };
-        let found = Finding::from_run(&judged, accepted);
-        attempt.found = found
-            .into_iter()
-            .map(|found| found.with_trial(trial.clone(), &attempt.command))
-            .collect();
-        attempt.found.iter_mut().for_each(|found| found.after = run.took.as_secs_f64());
+    if !attempt.evidence.failures.is_empty() {
+        let plan = RunPlan {
+            purpose: RunPurpose::Preflight,
+            generated: Some(trial),
+            ..RunPlan::default()
+        };
+        let finished = FinishedRun {
+            spec: &spec,
+            child: &run,
+            evidence: &attempt.evidence,
+            error: "",
+            was_cut_short: false,
+        };
+        attempt.found.push(read_outcome(root, plan, &finished));
     }
     if let Some(timeout) = timeout.filter(|_| deadline.is_none()) {
         attempt.summary = format!("a short run did not end within {} s", timeout.as_secs());

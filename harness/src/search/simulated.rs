@@ -9,10 +9,10 @@ use planted_bugs::Bug;
 use platform::output;
 
 use super::source::Hunt;
-use crate::failure::Signature;
-use crate::night::finding::{CONFIRMATIONS, Finding};
-use crate::night::occurrences::FEW_RUNS;
-use crate::night::portable;
+use crate::failure::{Evidence, Signature};
+use crate::outcome::{RunFailure, RunId, RunOutcome, RunPurpose};
+use crate::render::portable_command;
+use crate::scheduling::{CONFIRMATIONS, KEPT_RUNS};
 use crate::simulation::{self, Found};
 
 /// Simulates until `runs` returns, first the plans of the search in the folder `origin`. Returns false if
@@ -31,7 +31,7 @@ pub(super) fn beside(
     let seed = hunt.state.seed.wrapping_add(hunt.state.simulated_ever());
     let origin = origin.filter(|_| hunt.state.simulated == 0 && hunt.is_for_this_shard(0));
     let mut times = BTreeMap::from_iter(
-        hunt.state.judge.findings.0.iter().map(|it| (it.lead.clone(), it.times)),
+        hunt.state.evaluate().findings.iter().map(|it| (it.signature().clone(), it.run_count())),
     );
     let has_ended = AtomicBool::new(false);
     let mut simulate = || -> anyhow::Result<()> {
@@ -45,10 +45,8 @@ pub(super) fn beside(
             };
             let Ok(found) = found.map_err(warn) else { continue };
             results.lock().clusters += 1;
-            if let Some(finding) =
-                found.map(|found| Finding::simulated(found, bug, folder, &mut times))
-            {
-                results.lock().findings.add(finding, 0.0);
+            if let Some(outcomes) = found.map(|found| outcomes(found, bug, folder, &mut times)) {
+                results.lock().outcomes.extend(outcomes);
             }
         }
         Ok(())
@@ -60,50 +58,54 @@ pub(super) fn beside(
         has_ended.store(true, Ordering::Relaxed);
         made
     })?;
-    hunt.take_simulated();
+
     Ok(simulated.map_err(|error| output::note(&format!("the simulation ended: {error:#}"))).is_ok())
 }
 
-impl Finding {
-    /// The violation of a simulated cluster. The plans of the first runs of its kind are written to
-    /// this folder. `times` counts the runs of each kind.
-    fn simulated(
-        mut found: Found,
-        bug: Option<Bug>,
-        folder: &Path,
-        times: &mut BTreeMap<Signature, u64>,
-    ) -> Finding {
-        // A full disk must not hide the violation.
-        let write = |found: &Found| {
-            found
-                .write(folder)
-                .unwrap_or_else(|error| format!("# the plan is lost: {}", output::chain(&error)))
-        };
-        let kind = format!("simulated: {}", simulated_kind(&found.violation));
-        let mut finding = Finding::of(Signature::of_check(&kind));
-        let earlier =
-            *times.entry(finding.lead.clone()).and_modify(|times| *times += 1).or_insert(1) - 1;
-        if earlier > 0 {
-            if earlier < FEW_RUNS as u64 {
-                finding.further_plans.insert(write(&found), found.violation.to_string());
-            }
-            return finding;
-        }
+/// The outcome of a simulated cluster with a violation. For the first violation of a kind, the outcomes
+/// of its repetitions follow. `times` counts the violations of each kind so far, and the fault plans of
+/// the first few are written to `folder`.
+fn outcomes(
+    mut found: Found,
+    bug: Option<Bug>,
+    folder: &Path,
+    times: &mut BTreeMap<Signature, u64>,
+) -> Vec<RunOutcome> {
+    let signature =
+        Signature::of_check(&format!("simulated: {}", simulated_kind(&found.violation)));
+    let count = *times.entry(signature.clone()).and_modify(|times| *times += 1).or_insert(1);
+    let new = |purpose, has_failed: bool| RunOutcome {
+        id: RunId::random(),
+        purpose,
+        evidence: Evidence {
+            failures: Vec::from_iter(has_failed.then(|| signature.clone())),
+            ..Evidence::default()
+        },
+        ..RunOutcome::default()
+    };
+    let mut outcome = new(RunPurpose::StoreSimulation, true);
+    let mut failure =
+        RunFailure { summary: found.violation.to_string(), ..RunFailure::of(signature.clone()) };
+    let mut repetitions = Vec::new();
+    if count == 1 {
         found.shorten();
-        "The invariants of Raft hold, and the history is linearizable."
-            .clone_into(&mut finding.promise);
-        finding.summary = format!("in a simulated cluster: {}", found.violation);
-        finding.operations = found.last_events();
-        finding.command = write(&found);
+        failure.guarantee =
+            "The invariants of Raft hold, and the history is linearizable.".to_owned();
+        failure.summary = format!("in a simulated cluster: {}", found.violation);
+        failure.operations = found.last_events();
         let bug = bug.map(|bug| format!(" --bug {}", bug.name())).unwrap_or_default();
-        finding.offer_command(portable::with_file(
-            &format!("explore{bug} --plan"),
-            &found.plan_text(),
-        ));
-        finding.repeated = CONFIRMATIONS;
-        finding.confirmed = (0..CONFIRMATIONS).map(|_| u32::from(found.repeats())).sum();
-        finding
+        outcome.portable_command =
+            portable_command::with_file(&format!("explore{bug} --plan"), &found.plan_text());
+        let purpose = RunPurpose::Repetition { of: outcome.id, stops_early: false };
+        repetitions.extend((0..CONFIRMATIONS).map(|_| new(purpose.clone(), found.repeats())));
     }
+    if count <= KEPT_RUNS as u64 {
+        // A full disk must not hide the violation.
+        let lost = |error| format!("# the plan is lost: {}", output::chain(&error));
+        outcome.command = found.write(folder).unwrap_or_else(lost);
+    }
+    outcome.failures.push(failure);
+    [vec![outcome], repetitions].concat()
 }
 
 /// The kind of a violation. Clients that are not served and tasks that do not end are
@@ -140,25 +142,22 @@ mod tests {
     fn a_simulated_violation_is_a_finding_although_its_plan_cannot_be_written() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let mut times = BTreeMap::new();
-        let [_, finding] = [1, 2]
-            .map(|run| Finding::simulated(Found::example(run), None, file.path(), &mut times));
-        assert!(finding.lead.check.starts_with("simulated: "), "{}", finding.lead);
-        let command = finding.further_plans.keys().next().unwrap();
-        assert!(command.starts_with("# the plan is lost: "), "{command}");
+        let [_, second] =
+            [1, 2].map(|run| outcomes(Found::example(run), None, file.path(), &mut times));
+        assert!(second[0].failures[0].signature.check.starts_with("simulated: "), "{second:?}");
+        assert!(second[0].command.starts_with("# the plan is lost: "), "{second:?}");
     }
 
     #[test]
     fn the_plans_of_three_simulated_runs_are_kept_although_they_share_a_seed() {
         let folder = tempfile::tempdir().unwrap();
-        let mut findings = crate::night::findings::Findings::default();
         let mut times = BTreeMap::new();
-        for run in 1..=5 {
-            let found = Found::example(run);
-            let finding = Finding::simulated(found, None, folder.path(), &mut times);
-            findings.add(finding, 1.0);
-        }
-        let [finding] = &findings.0[..] else { panic!("they are of one kind") };
-        assert_eq!((finding.times, finding.further_plans.len()), (5, 2));
+        let runs =
+            (1..=5).flat_map(|run| outcomes(Found::example(run), None, folder.path(), &mut times));
+        let findings =
+            crate::evaluation::tests::campaign(runs).evaluate(&Default::default()).findings;
+        let [finding] = &findings[..] else { panic!("they are of one kind") };
+        assert_eq!((finding.run_count(), finding.further_plans().count()), (5, 2));
         assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 3);
     }
 }

@@ -1,4 +1,4 @@
-//! A search as the source of a night: hands out runs while the machine has room, and learns from them.
+//! A search as a [`RunSource`]: generates runs while the machine has capacity, and learns from them.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -10,6 +10,7 @@ use platform::output;
 use report::assertions::Assertions;
 use report::exit_code::Exit;
 use report::recorded_run::RecordedRun;
+use report::trace::{Row, Trace};
 use report::{files, node_log};
 
 use super::behaviour::behaviour;
@@ -21,25 +22,24 @@ use super::steering::Seen;
 use super::strategy::{Search, Started};
 use super::summary;
 use crate::acceptance::Accepted;
+use crate::evaluation::{Campaign, Evaluation, RunStatus};
 use crate::executor::jobs::{EndedJob, Job, ends_by};
 use crate::executor::shards::ShardRun;
-use crate::failure::{Evidence, FaultEffects};
+use crate::failure::START;
 use crate::grouping::group_failures;
-use crate::night::driver::Source;
-use crate::night::finding::Finding;
-use crate::night::findings::Findings;
-use crate::night::green::Standing;
-use crate::night::judge::{Judge, Purpose};
-use crate::night::triage::{Deadlines, Triage};
+use crate::outcome::RunOutcome;
 use crate::run::{World, detection, sealed_world};
+use crate::scheduling::{Deadlines, FollowUps, PlannedRun, RunFeedback, RunSource};
 
-/// The search ends after so many runs in a row that could not be made.
-const NOT_MADE_MAX: u32 = 8;
-/// Experiments and repetitions get one of so many parts of the budget.
+/// The search gives up after this many runs in a row in which the harness failed.
+const ERRORS_MAX: u32 = 8;
+/// Experiments and repetitions get the budget divided by this number.
 const PARTS_OF_BUDGET: u32 = 5;
-/// Least time after which the files of the search are written again, also in times that it took.
+/// Minimum time between two saves of a search that is no shard.
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
-const SAVE_FACTOR: u32 = 50;
+/// The next save waits for this multiple of the time that the last save took, because the files grow
+/// with the number of runs.
+const SAVE_PAUSE_FACTOR: u32 = 50;
 
 /// The limits of a search.
 #[derive(Clone, Copy)]
@@ -57,11 +57,11 @@ pub(super) struct Budget {
     pub(super) findings: Option<usize>,
 }
 
-/// The results of the simulation that the search has not taken yet.
+/// The results of the store's simulation, which runs on another thread, that are not yet recorded.
 #[derive(Default)]
 pub(super) struct Simulated {
     pub(super) clusters: u64,
-    pub(super) findings: Findings,
+    pub(super) outcomes: Vec<RunOutcome>,
 }
 
 /// A search that is running.
@@ -81,80 +81,39 @@ pub(super) struct Hunt<'a> {
     /// The time that experiments and repetitions have taken, summed over their runs.
     on_findings: Duration,
     cpu_on_findings: Duration,
-    not_made_in_a_row: u32,
+    errors_in_a_row: u32,
     /// None once the budget is used up.
     pub(super) status: Option<Status>,
     next_save: Instant,
-    saved_findings: usize,
 }
 
-impl Source for Hunt<'_> {
-    fn judge(&mut self) -> &mut Judge {
-        &mut self.state.judge
-    }
-
-    fn next(&mut self, triage: &mut Triage) -> Vec<Job> {
-        self.take_simulated();
+impl RunSource for Hunt<'_> {
+    fn next(&mut self, evaluation: &Evaluation, follow_ups: &mut FollowUps) -> Vec<PlannedRun> {
         let end = self.began + self.budget.search;
         let is_over = self.has_given_up()
-            || self.budget.cpu.is_some_and(|cpu| self.cpu() >= cpu || self.has_enough());
+            || self.budget.cpu.is_some_and(|cpu| self.cpu() >= cpu || self.has_enough(evaluation));
         let world = self
             .search
             .free_world(&self.state.corpus, end.saturating_duration_since(Instant::now()));
         let Some(world) = world.filter(|_| !is_over) else { return Vec::new() };
         self.retries.retain(|job| ends_by(&job.spec, job.is_short, end));
-        let job = self.retries.pop_front().or_else(|| self.next_in(world, end, triage));
-        Vec::from_iter(job.inspect(|job| self.search.occupy(job)))
+        let retry = self.retries.pop_front().map(|job| self.search.planned(job));
+        let planned = retry.or_else(|| self.next_in(world, end, evaluation, follow_ups));
+        Vec::from_iter(planned.inspect(|planned| self.search.occupy(&planned.job)))
     }
 
-    fn another_attempt(&mut self, workload: &str) -> Option<Job> {
-        let is_decided =
-            self.state.judge.findings.0.iter().any(|finding| finding.accepted.is_none());
-        (!is_decided && !self.has_given_up())
-            .then(|| self.search.next_with(&mut self.state.corpus, workload))?
-    }
-
-    fn discards(&mut self, ended: &EndedJob) -> bool {
-        let EndedJob { job, run, is_late, .. } = ended;
-        let has_added_nodes = self.search.plan.space.added_nodes == Some(job.spec.nodes);
-        let is_too_large = has_added_nodes
-            && !is_late
-            && run.folder.as_deref().is_none_or(detection::has_not_started);
-        if !is_too_large || self.search.started(&job.name).is_none_or(|it| !it.chain.is_storm) {
-            return false;
+    fn retry(&mut self, workload: &str, evaluation: &Evaluation) -> Option<PlannedRun> {
+        // With a finding, no further run can make the search pass.
+        if self.has_given_up() || evaluation.findings.iter().any(|it| it.accepted().is_none()) {
+            return None;
         }
-        self.search.ended(&job.name);
-        self.search.release(job, run.took);
-        self.state.corpus.storms.needs_few_nodes = true;
-        status::clear();
-        output::note(&format!(
-            "the system does not start with {} nodes; all further runs have fewer",
-            job.spec.nodes
-        ));
-        true
+        let job = self.search.next_with(&mut self.state.corpus, workload)?;
+        Some(self.search.planned(job))
     }
 
-    fn purpose(&self, ended: &EndedJob) -> Purpose {
-        let Some(Started { trial, .. }) = self.search.started(&ended.record.case) else {
-            return Purpose::FollowUp;
-        };
-        // In the runs of earlier releases a fault at an event may prevent the other faults.
-        let faults = if trial.spec.steps.is_empty() || trial.spec.episodes {
-            FaultEffects::Required
-        } else {
-            FaultEffects::Optional
-        };
-        Purpose::Drawn(Box::new(trial.clone()), faults)
-    }
-
-    fn learn(&mut self, ended: &EndedJob, standing: Option<&Standing>) -> anyhow::Result<bool> {
+    fn learn(&mut self, ended: &EndedJob, feedback: &RunFeedback<'_>) -> anyhow::Result<bool> {
         self.search.release(&ended.job, ended.run.took);
-        let drawn = self.search.ended(&ended.record.case).zip(standing);
-        if drawn.is_none() {
-            self.on_findings += ended.cost();
-            self.cpu_on_findings += ended.run.cpu;
-        }
-        if let Some((started, standing)) = drawn {
+        if let Some(started) = self.search.ended(&ended.job.name) {
             #[cfg(all(debug_assertions, feature = "planted-bugs"))]
             if let Some(folder) = ended.run.folder.as_ref().filter(|_| ended.run.results.is_some())
                 && self.state.bug.as_deref().is_some_and(super::benchmark::is_observing)
@@ -169,31 +128,41 @@ impl Source for Hunt<'_> {
                     has_failed,
                 )?;
             }
-            self.learn_drawn(&started, ended, standing);
+            self.learn_generated(&started, ended, feedback);
+        } else {
+            self.on_findings += ended.cost();
+            self.cpu_on_findings += ended.run.cpu;
         }
-        if Instant::now() >= self.next_save
-            || self.state.judge.findings.0.len() > self.saved_findings
-        {
-            self.save()?;
-        } else if let Some(shard) = &self.shard {
-            // Its machine may vanish at any time.
-            self.state.write(self.folder)?;
-            shard.save(false)?;
-        }
-        self.status.iter_mut().for_each(|status| status.show(&self.state));
-        Ok(standing.is_some_and(|it| it.is_not_made() || matches!(it, Standing::Undecided(_))))
+        self.status.iter_mut().for_each(|status| status.show(&self.state, feedback.evaluation));
+        Ok(false)
     }
 
-    fn save(&mut self) -> anyhow::Result<()> {
+    fn take_own_outcomes(&mut self) -> Vec<RunOutcome> {
+        let Simulated { clusters, outcomes } = std::mem::take(&mut *self.simulated.lock());
+        self.state.simulated += clusters;
+        outcomes
+    }
+
+    fn rare_calls(&self, trace: &Trace) -> Vec<Row> {
+        self.state.corpus.function_coverage.rare_calls(trace)
+    }
+
+    fn is_save_due(&self) -> bool {
+        Instant::now() >= self.next_save
+    }
+
+    fn save(&mut self, campaign: &Campaign, _: &Evaluation) -> anyhow::Result<()> {
         let began = Instant::now();
-        summary::save(&mut self.state, self.folder, false)?;
+        self.state.campaign.clone_from(campaign);
+        summary::save(&self.state, self.folder, false)?;
         self.shard.iter().try_for_each(|shard| shard.save(false))?;
         let ordinary = &self.state.corpus.function_coverage.ordinary;
         if !ordinary.is_empty() {
             files::write_json(self.search.skipped.insert(self.folder.join(SKIPPED)), ordinary)?;
         }
-        self.next_save = Instant::now() + SAVE_INTERVAL.max(began.elapsed() * SAVE_FACTOR);
-        self.saved_findings = self.state.judge.findings.0.len();
+        // The machine of a shard may vanish at any time, so a shard saves as often as it can afford.
+        let interval = if self.shard.is_some() { Duration::ZERO } else { SAVE_INTERVAL };
+        self.next_save = Instant::now() + interval.max(began.elapsed() * SAVE_PAUSE_FACTOR);
         Ok(())
     }
 }
@@ -210,10 +179,7 @@ impl<'a> Hunt<'a> {
         state.corpus.function_coverage.read_names();
         state.faults = plan.space.faults(World::Real).into_iter().map(str::to_owned).collect();
         state.workloads = plan.space.workloads.iter().map(ToString::to_string).collect();
-        state.judge.test_commands.expect_only(&plan.space.description, &plan.space.workloads);
 
-        state.judge.has_own_load = plan.space.description.has_own_load();
-        state.judge.accept_only(accepted, folder);
         state.corpus.accepted_triggers = accepted.triggers(plan.space.description.name());
         let began = Instant::now();
         let mut hunt = Hunt {
@@ -229,41 +195,29 @@ impl<'a> Hunt<'a> {
             retries: VecDeque::new(),
             on_findings: Duration::ZERO,
             cpu_on_findings: Duration::ZERO,
-            not_made_in_a_row: 0,
+            errors_in_a_row: 0,
             status: Some(Status::new(began, budget.search)),
             next_save: began,
-            saved_findings: 0,
-        };
-        // The scenario of its entry stands for an accepted finding.
-        let is_accepted = |finding: &Finding| {
-            finding.occurrences.iter().next().is_some_and(|run| run.struck_by(accepted).is_some())
         };
         let inherited = hunt.state.inherited_findings().to_vec();
+        let is_new = hunt.state.evaluate().counts.runs == 0;
         for (number, finding) in inherited.iter().enumerate() {
-            if hunt.state.judge.runs == 0 && hunt.is_for_this_shard(number) && !is_accepted(finding)
-            {
+            // An accepted finding is tested by the scenario in its entry instead.
+            if is_new && hunt.is_for_this_shard(number) && !finding.is_accepted_by(accepted) {
                 hunt.retries.extend(hunt.search.retry(&mut hunt.state.corpus, finding));
             }
         }
         hunt
     }
 
-    /// Whether too many runs in a row could not be made.
+    /// Whether the harness has failed in so many runs in a row that the search is pointless.
     pub(super) fn has_given_up(&self) -> bool {
-        self.not_made_in_a_row >= NOT_MADE_MAX
+        self.errors_in_a_row >= ERRORS_MAX
     }
 
     /// Whether the entry or the earlier finding with this number is tried here, and not by another shard.
     pub(super) fn is_for_this_shard(&self, number: usize) -> bool {
         self.shard.as_ref().is_none_or(|shard| shard.shard().has(number))
-    }
-
-    pub(super) fn take_simulated(&mut self) {
-        let Simulated { clusters, findings } = std::mem::take(&mut *self.simulated.lock());
-        self.state.simulated += clusters;
-        if !findings.0.is_empty() {
-            status::print(&self.state.judge.admit(self.folder, findings.0));
-        }
     }
 
     /// The part of the budget that experiments and repetitions may still take.
@@ -275,10 +229,9 @@ impl<'a> Hunt<'a> {
             .saturating_sub(self.on_findings / self.search.plan.places.busy() as u32)
     }
 
-    fn has_enough(&self) -> bool {
-        self.budget
-            .findings
-            .is_some_and(|enough| self.state.judge.findings.counting().count() >= enough)
+    /// Whether the search has as many findings as `--findings` asks for.
+    fn has_enough(&self, evaluation: &Evaluation) -> bool {
+        self.budget.findings.is_some_and(|enough| evaluation.failures().count() >= enough)
     }
 
     /// CPU time of the search and of its runs that have ended.
@@ -287,33 +240,72 @@ impl<'a> Hunt<'a> {
     }
 
     /// A run about a finding, or else a new run in this world.
-    fn next_in(&mut self, world: World, end: Instant, triage: &mut Triage) -> Option<Job> {
+    fn next_in(
+        &mut self,
+        world: World,
+        end: Instant,
+        evaluation: &Evaluation,
+        follow_ups: &mut FollowUps,
+    ) -> Option<PlannedRun> {
         let left = self.left_for_findings();
-        let has_enough = self.has_enough();
-        let Hunt { state: State { judge, corpus, .. }, search, .. } = self;
+        let has_enough = self.has_enough(evaluation);
+        let Hunt { state: State { corpus, .. }, search, .. } = self;
         // Runs about findings keep pace with the search, so that an early finding does not delay the next.
         let earned = self.began.elapsed() * search.plan.places.busy() as u32 / PARTS_OF_BUDGET;
 
         let for_experiments =
             if has_enough || self.on_findings <= earned { left } else { Duration::ZERO };
-        let deadlines =
-            Deadlines { experiments: end.min(Instant::now() + for_experiments), suspects: end };
-        if !has_enough && let Some(experiment) = triage.next(judge, deadlines) {
+        let deadlines = Deadlines {
+            experiments: end.min(Instant::now() + for_experiments),
+            real_world_checks: end,
+        };
+        if !has_enough && let Some(experiment) = follow_ups.next(evaluation, deadlines) {
             return Some(experiment);
         }
-        let may_repeat = !for_experiments.is_zero() && (has_enough || !triage.is_busy());
-        let repetition = may_repeat.then(|| search.next_repetition(corpus, &mut judge.findings));
-        let repetition = repetition.flatten().filter(|job| ends_by(&job.spec, job.is_short, end));
+        let may_repeat =
+            !for_experiments.is_zero() && (has_enough || !follow_ups.has_open_experiments());
+        let due = may_repeat.then(|| follow_ups.next_repetition(evaluation)).flatten();
+        let repetition = due
+            .map(|due| search.repetition(corpus, due))
+            .filter(|it| ends_by(&it.job.spec, it.job.is_short, end));
         if repetition.is_some() || has_enough {
             return repetition;
         }
-        Some(search.next(corpus, world, end.saturating_duration_since(Instant::now())))
+        let job = search.next(corpus, world, end.saturating_duration_since(Instant::now()));
+        Some(search.planned(job))
     }
 
-    fn learn_drawn(&mut self, started: &Started, ended: &EndedJob, standing: &Standing) {
-        let EndedJob { run, record, evidence, is_late, .. } = ended;
-        let has_broken = standing.is_not_made()
-            || run.exit == Exit::HarnessFailure && evidence.failures.is_empty();
+    /// Stops generating clusters with more nodes than usual if such a cluster has not started. The failed
+    /// start still counts, but further runs would only repeat it.
+    fn avoid_clusters_that_do_not_start(
+        &mut self,
+        started: &Started,
+        ended: &EndedJob,
+        status: &RunStatus,
+    ) {
+        let nodes = ended.job.spec.nodes;
+        let has_not_started = matches!(status, RunStatus::BadUsage(_))
+            || ended.evidence.failures.iter().any(|it| it.check == START);
+        if has_not_started
+            && started.chain.is_storm
+            && self.search.plan.space.added_nodes == Some(nodes)
+        {
+            self.state.corpus.storms.needs_few_nodes = true;
+            status::clear();
+            output::note(&format!(
+                "the system did not start with {nodes} nodes, so all further runs have fewer\n\
+         hint: if it supports only 3 nodes, set `nodes = 3` under [options] in the adapter file"
+            ));
+        }
+    }
+
+    fn learn_generated(&mut self, started: &Started, ended: &EndedJob, feedback: &RunFeedback<'_>) {
+        let EndedJob { run, record, is_late, .. } = ended;
+        let RunFeedback { outcome, status, .. } = feedback;
+        let evidence = &outcome.evidence;
+        self.avoid_clusters_that_do_not_start(started, ended, status);
+        let has_broken =
+            status.is_error() || run.exit == Exit::HarnessFailure && evidence.failures.is_empty();
         // A shard must not pass with fewer worlds than it was asked for.
         if !is_late
             && self.shard.is_none()
@@ -327,19 +319,20 @@ impl<'a> Hunt<'a> {
         }
         self.state.corpus.storms.add_run(started.chain.is_storm, run.cpu);
         self.state.corpus.measured.add_start(run, &started.trial.spec);
-        self.not_made_in_a_row = if has_broken { self.not_made_in_a_row + 1 } else { 0 };
+        self.errors_in_a_row = if has_broken { self.errors_in_a_row + 1 } else { 0 };
         if has_broken {
             status::clear();
             output::note(&format!("the run {} has no verdict: {}", record.case, record.summary));
         } else if let Some(folder) = &run.folder {
-            self.learn_behaviour(folder, started, evidence);
+            self.learn_behaviour(folder, started, outcome);
         }
-        if self.not_made_in_a_row == NOT_MADE_MAX {
-            output::note(&format!("the search ends: {NOT_MADE_MAX} runs in a row failed"));
+        if self.errors_in_a_row == ERRORS_MAX {
+            output::note(&format!("the search ends: {ERRORS_MAX} runs in a row failed"));
         }
     }
 
-    fn learn_behaviour(&mut self, folder: &Path, started: &Started, evidence: &Evidence) {
+    fn learn_behaviour(&mut self, folder: &Path, started: &Started, outcome: &RunOutcome) {
+        let evidence = &outcome.evidence;
         let Ok(read) = RecordedRun::read(folder) else { return };
         let state = &mut self.state;
         let mut seen = behaviour(folder, &read);
@@ -390,6 +383,6 @@ impl<'a> Hunt<'a> {
         );
         let new =
             further + state.corpus.learn_behaviour(with_setup_of(&started.trial, &read), seen);
-        state.novelties.extend((new > 0).then_some((state.judge.seconds, new)));
+        state.novelties.extend((new > 0).then_some((outcome.ended_after, new)));
     }
 }

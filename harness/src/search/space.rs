@@ -15,7 +15,7 @@ use super::trial::INTERVAL_MIN;
 use crate::acceptance::LeftOut;
 use crate::explain::isolate::ExperimentSpace;
 use crate::failure::FaultsAndSettings;
-use crate::night::trial::GeneratedCase;
+use crate::outcome::GeneratedCase;
 use crate::run::prepare::fit::{missing_fault, without_operations};
 use crate::run::prepare::subject::Subject;
 use crate::run::{RunSpec, World, combined};

@@ -1,6 +1,6 @@
 //! The start of a search: its folder, its state, and the plan that follows from its options.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -16,20 +16,18 @@ use super::source::{Budget, Hunt};
 use super::space::Space;
 use super::state::State;
 use super::{GROUP, HuntSpec, Hunted, load, preflight, status};
-use crate::acceptance::{Accepted, LeftOut};
+use crate::acceptance::{Accepted, EntryReport, LeftOut};
+use crate::evaluation::{Untested, current_commit};
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::{CampaignFolders, FolderLock};
 use crate::executor::machine::Machine;
 use crate::executor::pool::cores;
 use crate::executor::shards::{ShardRecord, ShardRun};
-use crate::night::controls::Controlled;
-use crate::night::driver::{DECIDING_MIN, EXPLAINING_MIN, GRACE};
-use crate::night::expected::EntryReport;
-use crate::night::history::current_commit;
-use crate::night::untested::Untested;
+use crate::outcome::Observations;
 use crate::run::prepare::subject::Subject;
 use crate::run::process::command_line;
 use crate::run::{RunSpec, World, random_seed};
+use crate::scheduling::{ControlGroup, DECIDING_MIN, Driver, EXPLAINING_MIN, GRACE};
 use crate::usage::{BadUsage, check_bug};
 
 /// The folder and the state with which a command searches.
@@ -77,7 +75,7 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
             lock = Some(open.lock);
         }
     }
-    state.judge.fails_unreached |= spec.fail_unreached;
+    state.campaign.request.fails_unreached |= spec.fail_unreached;
     let accepted = spec
         .accepted
         .or_beside(subject.adapter.as_deref())
@@ -88,14 +86,15 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
     let applying = leave_out_triggers(&accepted, &mut space, &mut state)?;
     let mut plan = plan(spec, &subject, space, &state)?;
     plan.common.stops_at_crash =
-        !accepted.has_crash_of(&state.system) && !subject.description.has_own_load();
+        !accepted.accepts_a_crash_in(&state.system) && !subject.description.has_own_load();
     preflight::check(&plan)?;
     for remark in subject.description.remarks() {
         output::note(&format!("note: {}", output::one_line(&remark)));
     }
     let machine = Machine::probe((plan.world != Some(World::Real)).then_some(&spec.out))?;
-    state.judge.untested.waived.extend(spec.waivers.waive.iter().cloned());
-    let mut untested = Untested { lacks: BTreeMap::new(), ..state.judge.untested.clone() };
+    state.campaign.request.untested.waived.extend(spec.waivers.waive.iter().cloned());
+    let mut untested =
+        Untested { missing: BTreeMap::new(), ..state.campaign.request.untested.clone() };
     if shard.is_some() && plan.world.is_none() {
         untested.check_run(
             &machine,
@@ -107,25 +106,28 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
     untested.announce(shard.is_some())?;
     // A budget of 0 s only explains.
     if !spec.budget.is_zero() {
-        state.judge.untested = untested;
-        state.judge.history.commit = current_commit();
+        state.campaign.request.untested = untested;
+        state.campaign.history.commits = Vec::from_iter(current_commit());
     }
+    // The user may have rebuilt the system since the last command. A shard only finishes its own work.
+    if can_run && shard.is_none() && !spec.budget.is_zero() {
+        state.campaign.assume_new_build();
+    }
+    state.campaign.accepted = accepted.clone();
+    let mut expected = Observations::default();
+    plan.space.workloads.iter().for_each(|it| expected.expect(&plan.space.description, it, it));
+    state.campaign.request.expected = expected;
     let folder = existing.map_or_else(|| home.create().map(|night| night.path), Ok)?;
     let _lock = lock.map_or_else(|| FolderLock::take(&folder), Ok)?;
-    if shard.is_some() && state.judge.runs == 0 {
-        state.write(&folder)?;
+    if shard.is_some() && state.campaign.journal.runs.is_empty() {
+        state.write(&folder, &state.evaluate())?;
     }
     let shard = shard.map(|shard| ShardRun::begin(&folder, shard)).transpose()?;
     let runs = ChildRuns::prepare()?;
+    let mut driver = Driver::new(&runs, &folder, state.campaign.clone(), status::print);
     // The descriptions of built-in systems state what these runs would show.
     if can_run && subject.adapter.is_some() {
-        let found =
-            preflight::run(&runs, &folder, &mut plan, &mut state.corpus.measured, &accepted)?;
-        // The counts of commands and assertions must not contradict these findings.
-        for run in BTreeSet::from_iter(found.iter().filter_map(|finding| finding.folder.as_ref())) {
-            state.judge.count_checks(&folder.join(run));
-        }
-        status::print(&state.judge.admit(&folder, found));
+        driver.record(preflight::run(&runs, &folder, &mut plan, &mut state.corpus.measured)?);
     }
     if can_run && !spec.budget.is_zero() && spec.cpu_budget.is_none() {
         let world = plan.world.unwrap_or(World::Real);
@@ -134,14 +136,13 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
             .workloads
             .iter()
             .map(|name| preflight::spec(&plan, &preflight::trial(&plan, name, world)));
-        let group = Controlled {
+        let group = ControlGroup {
             system: &subject.description,
             setting: String::new(),
             specs: specs.collect(),
             tests_disks: true,
         };
-        state.judge.controls.0.clear();
-        state.judge.controls.make(&runs, &folder, &group)?;
+        driver.run_controls(&[group])?;
     }
     let usual_explaining = (spec.budget / 4).max(EXPLAINING_MIN);
     let explaining = spec.explain_budget.unwrap_or(usual_explaining);
@@ -173,7 +174,7 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
         origin,
         earlier: &earlier,
     };
-    let mut hunted = driver::search(hunt, &setting)?;
+    let mut hunted = driver::search(hunt, driver, &setting)?;
     if !is_shard {
         hunted.summary += &format!("continue    {}\n", continuation(spec, &hunted.folder));
     }
@@ -206,7 +207,7 @@ fn leave_out_triggers(
 ) -> Result<Vec<usize>, BadUsage> {
     let constant = space.constant_settings();
     let mut applying = Vec::new();
-    state.judge.acceptance.entries.clear();
+    state.campaign.journal.entry_reports.clear();
     for (position, entry) in accepted.entries.iter().enumerate() {
         let nodes_min = entry.nodes_min.unwrap_or(1);
         let too_few = (space.nodes_max() < nodes_min)
@@ -246,7 +247,7 @@ fn leave_out_triggers(
                 .extend((!gone.is_empty()).then(|| format!("no run has {}", gone.join(", "))));
             applying.push(position);
         }
-        report.add_to(&mut state.judge.acceptance.entries);
+        state.campaign.journal.entry_reports.push(report);
     }
     Ok(applying)
 }
@@ -295,7 +296,7 @@ fn begin(spec: &HuntSpec, results: &CampaignFolders) -> Result<(Subject, State),
     if spec.from_latest
         && let Some(StoredSearch { night, state: latest }) =
             searches(results.dated()).find(|earlier| {
-                earlier.state.has_system_of(&state) && earlier.state.judge.has_verdicts()
+                earlier.state.has_system_of(&state) && earlier.state.evaluate().has_conclusive_run()
             })
     {
         let name = night.name().to_owned();

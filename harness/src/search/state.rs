@@ -11,10 +11,9 @@ use serde::{Deserialize, Serialize};
 use super::corpus::Corpus;
 use super::coverage::Gap;
 use super::scope::Scope;
+use crate::evaluation::released::{CampaignJson, FindingJson};
+use crate::evaluation::{Campaign, CampaignFacts, Evaluation, RunCounts};
 use crate::executor::shards::Merged;
-use crate::night::finding::Finding;
-use crate::night::item::Conclusion;
-use crate::night::judge::Judge;
 use crate::usage::BadUsage;
 
 pub(super) const FILE: &str = "hunt.json";
@@ -42,8 +41,9 @@ pub(super) struct State {
     pub(super) scope: Scope,
     pub(super) bug: Option<String>,
     pub(super) seed: u64,
-    #[serde(flatten)]
-    pub(super) judge: Judge,
+    /// The outcomes of all runs. While the search runs, this is a copy that the driver updates at each save.
+    #[serde(default)]
+    pub(super) campaign: Campaign,
     /// Number of operations in all runs, and of those that succeeded.
     #[serde(default)]
     pub(super) operations: u64,
@@ -56,9 +56,7 @@ pub(super) struct State {
     pub(super) simulated: u64,
     /// For each run with new behaviours: its time in the search, and their number.
     pub(super) novelties: Vec<(f64, usize)>,
-    /// Earlier releases kept failed runs here until they had a finding.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    unfiled: Vec<Finding>,
+
     pub(super) corpus: Corpus,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) origin: Option<Origin>,
@@ -78,7 +76,18 @@ pub(super) struct Origin {
     pub(super) name: String,
     /// Number of simulated clusters in it and in its own origins.
     simulated: u64,
-    pub(super) findings: Vec<Finding>,
+    pub(super) findings: Vec<FindingJson>,
+}
+
+/// The content of `hunt.json`. The fields beside `state` are for scripts, and are never read back.
+#[derive(Serialize)]
+struct HuntJson<'a> {
+    #[serde(flatten)]
+    state: &'a State,
+    seconds: f64,
+    #[serde(flatten)]
+    counts: &'a RunCounts,
+    findings: &'a [FindingJson],
 }
 
 impl State {
@@ -91,8 +100,8 @@ impl State {
         self.corpus.coverage.begin_night();
         // The programs may have changed.
         self.corpus.steering = Default::default();
-        let origin =
-            Origin { name, simulated: self.simulated_ever(), findings: self.judge.findings.0 };
+        let findings = self.findings_as_json(&self.evaluate());
+        let origin = Origin { name, simulated: self.simulated_ever(), findings };
         State {
             adapter: self.adapter,
             settings: self.settings,
@@ -123,13 +132,13 @@ impl State {
     }
 
     /// The findings of the origin.
-    pub(super) fn inherited_findings(&self) -> &[Finding] {
+    pub(super) fn inherited_findings(&self) -> &[FindingJson] {
         self.origin.as_ref().map_or(&[], |origin| &origin.findings)
     }
 
     /// Adds another shard, which ran at the same time.
     pub(super) fn join(&mut self, other: State) {
-        self.judge.join(other.judge);
+        self.campaign.append(other.campaign);
         self.operations += other.operations;
         self.succeeded += other.succeeded;
         self.simulated += other.simulated;
@@ -137,27 +146,25 @@ impl State {
         self.corpus.join(other.corpus);
     }
 
-    pub(super) fn conclusion(&self) -> Conclusion {
-        let mut conclusion =
-            self.judge.conclude(!self.is_unfinished, self.merged.as_ref()).without_code_3();
-        // A failure may be the reason why a fault found no target.
-        if conclusion.tally().exit() == Exit::Valid {
-            let named = self.scope.faults.iter().flatten();
-            let idle = named.filter_map(|kind| {
-                self.judge.untested.idle_fault(kind, self.corpus.coverage.why_idle(kind)?)
-            });
-            conclusion.items.splice(..0, idle);
-        }
-        conclusion
+    pub(super) fn evaluate(&self) -> Evaluation {
+        let named = self.scope.faults.iter().flatten();
+        let ineffective = named.filter_map(|kind| {
+            Some((kind.clone(), self.corpus.coverage.why_idle(kind)?.to_owned()))
+        });
+        self.campaign.evaluate(&CampaignFacts {
+            is_finished: !self.is_unfinished,
+            shard_problems: self.merged.iter().flat_map(|merged| merged.problems.clone()).collect(),
+            ineffective_faults: ineffective.collect(),
+            comparisons: Vec::new(),
+        })
     }
 
-    /// Its result in a few words.
-    pub(super) fn word(&self, conclusion: &Conclusion) -> &'static str {
-        match conclusion.tally().exit() {
-            Exit::Valid if self.judge.findings.0.is_empty() => "no findings",
-            Exit::Valid => "no new findings",
-            _ => conclusion.word(),
-        }
+    fn findings_as_json(&self, evaluation: &Evaluation) -> Vec<FindingJson> {
+        evaluation
+            .findings
+            .iter()
+            .map(|it| FindingJson::new(it, self.campaign.history.age_of(it)))
+            .collect()
     }
 
     /// Reads the state of the search in this folder.
@@ -181,19 +188,36 @@ impl State {
     }
 
     pub(super) fn read_file(folder: &Path) -> anyhow::Result<State> {
-        let mut state: State = serde_json::from_slice(&std::fs::read(folder.join(FILE))?)?;
+        #[derive(Deserialize)]
+        struct Shape {
+            campaign: Option<serde::de::IgnoredAny>,
+        }
+        let bytes = std::fs::read(folder.join(FILE))?;
+        let mut state: State = serde_json::from_slice(&bytes)?;
         anyhow::ensure!(state.format == FORMAT, "its format {} is not known", state.format);
-        state.judge.findings.0.append(&mut state.unfiled);
-        state.judge.findings.0.iter_mut().for_each(|finding| finding.upgrade(folder));
+        if serde_json::from_slice::<Shape>(&bytes)?.campaign.is_none() {
+            state.campaign =
+                serde_json::from_slice::<CampaignJson>(&bytes)?.into_campaign(folder)?;
+        }
         if let Some(Origin { name, findings, .. }) = &mut state.origin {
-            findings.iter_mut().for_each(|finding| finding.upgrade(&folder.with_file_name(&name)));
+            let origin = folder.with_file_name(name);
+            *findings = findings.drain(..).map(|finding| finding.with_signature(&origin)).collect();
         }
         Ok(state)
     }
 
-    pub(super) fn write(&self, folder: &Path) -> Result<(), files::WriteError> {
-        files::write_json(&folder.join(FILE), self)?;
-        files::write_json(&folder.join(FINDINGS), &self.judge.findings)
+    pub(super) fn write(
+        &self,
+        folder: &Path,
+        evaluation: &Evaluation,
+    ) -> Result<(), files::WriteError> {
+        let findings = &self.findings_as_json(evaluation);
+        let (seconds, counts) = (self.campaign.seconds, &evaluation.counts);
+        files::write_json(
+            &folder.join(FILE),
+            &HuntJson { state: self, seconds, counts, findings },
+        )?;
+        files::write_json(&folder.join(FINDINGS), findings)
     }
 
     /// The time of the last run that showed something new, in seconds.
@@ -205,26 +229,34 @@ impl State {
     pub(super) fn curve(&self) -> [usize; PARTS] {
         let mut parts = [0; PARTS];
         for (time, new) in &self.novelties {
-            parts[((time / self.judge.seconds * PARTS as f64) as usize).min(PARTS - 1)] += new;
+            parts[((time / self.campaign.seconds * PARTS as f64) as usize).min(PARTS - 1)] += new;
         }
         parts
     }
 
     /// Such as `40 in 5 min, of which 1 unknown and 0 could not be made; 900 simulated clusters`.
-    pub(super) fn effort(&self) -> String {
-        let time = words::duration((self.judge.seconds * 1e9) as u64);
+    pub(super) fn effort(&self, counts: &RunCounts) -> String {
+        let time = words::duration((self.campaign.seconds * 1e9) as u64);
         let [runs, unknown, failed] =
-            [self.judge.runs, self.judge.unknown, self.judge.failed].map(words::count);
+            [counts.runs, counts.unknown, counts.errors].map(words::count);
         let mut runs =
             format!("{runs} in {time}, of which {unknown} unknown and {failed} could not be made");
-        if self.judge.experiments > 0 {
-            runs +=
-                &format!("; {} on findings", words::counted(self.judge.experiments, "experiment"));
+        if counts.experiments > 0 {
+            runs += &format!("; {} on findings", words::counted(counts.experiments, "experiment"));
         }
         match self.simulated {
             0 => runs,
             count => format!("{runs}; {}", words::counted(count, "simulated cluster")),
         }
+    }
+}
+
+/// The result of a search in a few words, for example `no new findings`.
+pub(super) fn verdict_words(evaluation: &Evaluation) -> &'static str {
+    match evaluation.tally().exit() {
+        Exit::Valid if evaluation.findings.is_empty() => "no findings",
+        Exit::Valid => "no new findings",
+        _ => evaluation.verdict_word(),
     }
 }
 
@@ -236,28 +268,32 @@ mod tests {
     fn the_curve_covers_the_time_of_all_commands() {
         let folder = tempfile::tempdir().unwrap();
         let mut state = State::new("etcd".to_owned(), None, 7);
-        state.judge.seconds = 50.0;
+        state.campaign.seconds = 50.0;
         state.novelties = vec![(1.0, 30), (4.0, 2), (50.0, 1)];
         assert_eq!(state.curve(), [32, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
-        state.write(folder.path()).unwrap();
+        state.write(folder.path(), &state.evaluate()).unwrap();
         let mut continued = State::read(folder.path()).unwrap();
-        continued.judge.seconds = 100.0;
+        continued.campaign.seconds = 100.0;
         assert_eq!(continued.curve(), [32, 0, 0, 0, 0, 1, 0, 0, 0, 0]);
     }
 
     #[test]
     fn a_search_of_an_earlier_release_keeps_its_verdict() {
-        let code = |runs, failed, unknown| {
-            let mut state = State::default();
-            [state.judge.runs, state.judge.failed, state.judge.unknown] = [runs, failed, unknown];
-            state.conclusion().tally().exit_code()
+        let code = |runs: u64, failed: u64, unknown: u64| {
+            let folder = tempfile::tempdir().unwrap();
+            let mut stored = serde_json::to_value(State::new("db".to_owned(), None, 0)).unwrap();
+            stored.as_object_mut().unwrap().remove("campaign");
+            (stored["runs"], stored["failed"], stored["unknown"]) =
+                (runs.into(), failed.into(), unknown.into());
+            files::write_json(&folder.path().join(FILE), &stored).unwrap();
+            State::read(folder.path()).unwrap().evaluate().tally().exit_code()
         };
         assert_eq!(
             [code(0, 0, 0), code(3, 1, 2), code(3, 3, 0), code(19, 1, 1), code(20, 1, 1)],
             [2, 2, 255, 2, 0]
         );
         assert_eq!(
-            State { is_unfinished: true, ..State::default() }.conclusion().word(),
+            State { is_unfinished: true, ..State::default() }.evaluate().verdict_word(),
             "not finished"
         );
     }
@@ -267,7 +303,9 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let reason = || State::read(folder.path()).unwrap_err().0;
         assert!(reason().contains("hunt.json: No such file"), "{}", reason());
-        State { format: 2, ..State::default() }.write(folder.path()).unwrap();
+        State { format: 2, ..State::default() }
+            .write(folder.path(), &Evaluation::default())
+            .unwrap();
         assert!(reason().contains("format 2"), "{}", reason());
     }
 }

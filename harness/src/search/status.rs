@@ -8,6 +8,7 @@ use report::live::{CLEAR, rewritten};
 use report::words::{count, counted, duration};
 
 use super::state::State;
+use crate::evaluation::Evaluation;
 use crate::run::process::relative_paths;
 
 /// Interval of the lines if stderr is not a terminal.
@@ -27,7 +28,7 @@ impl Status {
     }
 
     /// Such as `40 s of 10 min | 52 runs | functions: 4,100 of 25,427 reached | 1 finding`.
-    pub(super) fn show(&mut self, state: &State) {
+    pub(super) fn show(&mut self, state: &State, evaluation: &Evaluation) {
         let line = || {
             let [used, budget] = [self.began.elapsed(), self.budget]
                 .map(|time| duration(time.as_secs() * 1_000_000_000));
@@ -35,10 +36,10 @@ impl Status {
                 Some(totals) => format!("functions: {totals}"),
                 None => format!("{} behaviours", count(state.corpus.behaviours.len() as u64)),
             };
-            let findings = counted(state.judge.findings.counting().count() as u64, "finding");
+            let findings = counted(evaluation.failures().count() as u64, "finding");
             format!(
                 "{used} of {budget} | {} | {reached} | {findings}",
-                counted(state.judge.runs, "run")
+                counted(evaluation.counts.runs, "run")
             )
         };
         match self.plain {

@@ -15,13 +15,13 @@ use super::draw::Draw;
 use super::places::{Occupancy, Usage};
 use super::plan::Plan;
 use super::switches::{Kind, Switches};
+use crate::evaluation::released::FindingJson;
 use crate::executor::jobs::{Job, OVERHEAD};
 use crate::executor::seeds::SEED_LIMIT;
-use crate::night::finding::Finding;
-use crate::night::findings::{Findings, Repetition};
-use crate::night::trial::GeneratedCase;
+use crate::outcome::{GeneratedCase, RunPurpose};
 use crate::run::World;
 use crate::run::sealed_world::Observation;
+use crate::scheduling::{DueRepetition, PlannedRun, RequiredFaults, RunPlan};
 
 /// The functions of the first sealed runs are watched, and then those of one in so many. That costs
 /// half as much again as the run, and few functions are new after the first runs.
@@ -117,24 +117,33 @@ impl Search {
         (world == World::Sealed || has_real_time).then_some(world)
     }
 
-    /// The next run that confirms a finding, if one is due.
-    pub(super) fn next_repetition(
-        &mut self,
-        corpus: &Corpus,
-        findings: &mut Findings,
-    ) -> Option<Job> {
-        let Repetition { trial, seed, name, stop_at } = findings.start_repetition()?;
-        let mut job = self.job(corpus, trial, seed, &format!("-again-{name}"));
-        job.spec.stop_at = stop_at;
-        self.started
-            .insert(job.name.clone(), Started { trial: trial.clone(), ..Started::default() });
-        Some(Job { is_repetition: true, ..job })
+    pub(super) fn repetition(&self, corpus: &Corpus, due: DueRepetition<'_>) -> PlannedRun {
+        let mut job = self.job(corpus, due.case, due.seed, &format!("-again-{}", due.name));
+        job.spec.stop_at = due.stop_at;
+        PlannedRun::new(Job { is_repetition: true, ..job }, due.purpose)
+    }
+
+    /// Adds the plan to a job that this search has generated.
+    pub(super) fn planned(&self, job: Job) -> PlannedRun {
+        let generated = self.started.get(&job.name).map(|started| started.trial.clone());
+        // In a case that an earlier release generated, a fault at an event may prevent the other faults.
+        let may_skip_faults =
+            generated.as_ref().is_some_and(|it| !it.spec.steps.is_empty() && !it.spec.episodes);
+        let required_faults =
+            if may_skip_faults { RequiredFaults::None } else { RequiredFaults::All };
+        let plan = RunPlan {
+            purpose: RunPurpose::Generated,
+            required_faults,
+            generated,
+            ..RunPlan::default()
+        };
+        PlannedRun { job, plan }
     }
 
     /// The run of a finding of an earlier search, unless it was simulated or is not possible now.
-    pub(super) fn retry(&mut self, corpus: &mut Corpus, finding: &Finding) -> Option<Job> {
+    pub(super) fn retry(&mut self, corpus: &mut Corpus, finding: &FindingJson) -> Option<Job> {
         let fits = |trial: &&GeneratedCase| self.plan.world.is_none_or(|world| trial.is_in(world));
-        let trial = finding.trial().filter(fits).filter(|trial| {
+        let trial = finding.trial.as_ref().filter(fits).filter(|trial| {
             let space = &self.plan.space;
             space.allows(trial) && (trial.spec.steps.is_empty() || space.allows_time_limit(trial))
         })?;
@@ -243,10 +252,6 @@ impl Search {
             self.plan.world = Some(World::Real);
         }
         self.sealed_attempts == 0
-    }
-
-    pub(super) fn started(&self, name: &str) -> Option<&Started> {
-        self.started.get(name)
     }
 
     /// Notes the end of the job with this name.

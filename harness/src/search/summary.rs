@@ -1,53 +1,53 @@
-//! Writes the results of a search: the views of its conclusion, and what it has covered.
+//! Writes the result of a search, and the statistics about what the search has covered.
 
 use std::path::Path;
 
 use quick_junit::Report;
-use report::exit_code::Tally;
 use report::{files, words};
 
-use super::state::State;
+use super::state::{State, verdict_words};
 use super::{page, untried};
+use crate::evaluation::{Evaluation, Note};
 use crate::executor::folder::{INDEX, JUNIT};
-use crate::night::bug_report;
-use crate::night::item::Note;
 
-/// Writes the state and the pages, so that an interrupted search loses only its last runs.
-pub(super) fn save(state: &mut State, folder: &Path, has_ended: bool) -> anyhow::Result<()> {
+/// Writes `hunt.json` and `index.html`, so that an interrupted search loses only its last runs.
+pub(super) fn save(state: &State, folder: &Path, has_ended: bool) -> anyhow::Result<Evaluation> {
+    let evaluation = state.evaluate();
+    state.write(folder, &evaluation)?;
     let coverage = &state.corpus.function_coverage;
-    bug_report::write_all(folder, &mut state.judge, &|trace| coverage.rare_calls(trace))?;
-    state.write(folder)?;
     if has_ended && coverage.totals().is_some() {
         files::write_atomically(&folder.join(page::FUNCTIONS), coverage.listing().as_bytes())?;
     }
-    Ok(files::write_atomically(&folder.join(INDEX), page::render(state, has_ended).as_bytes())?)
+    files::write_atomically(
+        &folder.join(INDEX),
+        page::render(state, &evaluation, has_ended).as_bytes(),
+    )?;
+    Ok(evaluation)
 }
 
-/// Writes all files of a search that has ended. Returns its tally, and the lines for the terminal.
-pub(super) fn publish(state: &mut State, folder: &Path) -> anyhow::Result<(Tally, String)> {
-    save(state, folder, true)?;
-    let mut conclusion = state.conclusion();
+/// Writes all files of a search that has ended. Returns its result, and the text for the terminal.
+pub(super) fn publish(state: &State, folder: &Path) -> anyhow::Result<(Evaluation, String)> {
+    let mut evaluation = save(state, folder, true)?;
     let mut tests = Report::new("hunt");
-    tests.add_test_suite(conclusion.search_tests(&state.system, &state.judge));
-    tests.add_test_suites(state.merged.iter().map(|_| conclusion.shard_tests()));
+    tests.add_test_suite(evaluation.search_tests(&state.system, state.campaign.seconds));
+    tests.add_test_suites(state.merged.iter().map(|_| evaluation.shard_tests()));
     files::write_atomically(&folder.join(JUNIT), report::junit::serialize(tests)?.as_bytes())?;
-    if state.judge.runs > 0 && state.judge.findings.counting().next().is_none() {
-        conclusion.notes.push(Note::new(
-            "not tried",
-            "Not tried",
-            untried::sentences(state, &state.gaps()),
-        ));
+    if evaluation.counts.runs > 0 && evaluation.failures().next().is_none() {
+        let untried = untried::sentences(state, &evaluation, &state.gaps());
+        evaluation.notes.push(Note::new("not tried", "Not tried", untried));
     }
+    let totals = Vec::from_iter(totals(state, &evaluation));
     let sentences =
-        totals(state).map(|(name, text)| format!("{}: {text}. ", words::sentence(name)));
-    let title = format!("Search of {}: {}", state.system, state.word(&conclusion));
-    conclusion.markdown(&title, &sentences.take(4).collect::<String>(), folder).publish(folder)?;
-    let lines: String = totals(state).map(|(name, text)| format!("{name:12}{text}\n")).collect();
-    Ok((conclusion.tally(), lines + &conclusion.terminal(folder)))
+        totals.iter().map(|(name, text)| format!("{}: {text}. ", words::sentence(name)));
+    let title = format!("Search of {}: {}", state.system, verdict_words(&evaluation));
+    evaluation.markdown(&title, &sentences.take(4).collect::<String>(), folder).publish(folder)?;
+    let lines: String = totals.iter().map(|(name, text)| format!("{name:12}{text}\n")).collect();
+    let text = lines + &evaluation.terminal(folder);
+    Ok((evaluation, text))
 }
 
-/// The figures of the search with their names, the most telling first.
-fn totals(state: &State) -> impl Iterator<Item = (&'static str, String)> {
+/// The statistics of the search with their labels, the most important first.
+fn totals(state: &State, evaluation: &Evaluation) -> impl Iterator<Item = (&'static str, String)> {
     let State { corpus, operations, succeeded, .. } = state;
     let operations = (*operations > 0).then(|| {
         format!(
@@ -62,7 +62,7 @@ fn totals(state: &State) -> impl Iterator<Item = (&'static str, String)> {
         behaviours += &format!("; the search last saw something new after {time}");
     }
     let all = [
-        ("runs", Some(state.effort())),
+        ("runs", Some(state.effort(&evaluation.counts))),
         ("operations", operations),
         ("faults", corpus.coverage.totals()),
         ("behaviours", Some(behaviours)),

@@ -3,6 +3,9 @@
 //!
 //! It chooses the switches of a run one after the other, each with regard to those chosen so far
 //! (Cohen and others, "The AETG System", 1997).
+//!
+//! The switches that all runs of a failure share tell later runs what to leave out. No rule names a
+//! system: lengths and rates follow from measured times.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use nemesis::fault::fault_kind;
 
 use super::space::Space;
-use crate::night::trial::GeneratedCase;
+use crate::outcome::GeneratedCase;
 use crate::run::prepare::resolved::ending;
 use crate::run::spec::FinalReads;
 use crate::run::{RunSpec, combined, read_only};

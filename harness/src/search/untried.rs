@@ -5,12 +5,13 @@ use report::words;
 use super::coverage::{ELECTION, Gap, INSTALLATION};
 use super::sites::Progress;
 use super::state::State;
+use crate::evaluation::Evaluation;
 
 /// Most names in one sentence; the index has all.
 const NAMES_MAX: usize = 6;
 
 /// A sentence for each kind of gap, and then the longest outage and the changes of the leader.
-pub(super) fn sentences(state: &State, gaps: &[Gap<'_>]) -> Vec<String> {
+pub(super) fn sentences(state: &State, evaluation: &Evaluation, gaps: &[Gap<'_>]) -> Vec<String> {
     let coverage = &state.corpus.coverage;
     let (never, acted): (Vec<&Gap<'_>>, Vec<&Gap<'_>>) =
         gaps.iter().partition(|gap| gap.never_acted.is_some());
@@ -59,7 +60,7 @@ pub(super) fn sentences(state: &State, gaps: &[Gap<'_>]) -> Vec<String> {
         longest => format!("outages longer than {}", words::duration(longest)),
     });
     sentences.push(match coverage.elections {
-        _ if !coverage.has_seen_leader && state.judge.runs > 0 => {
+        _ if !coverage.has_seen_leader && evaluation.counts.runs > 0 => {
             "a change of the leader: no node said that it leads".to_owned()
         }
         0 => "a change of the leader: it never changed".to_owned(),

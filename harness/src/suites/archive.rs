@@ -10,12 +10,12 @@ use super::record::{NightRecord, Record};
 use super::sample_report;
 use crate::comparison::RunGroup;
 use crate::comparison::nights::NightFigures;
+use crate::evaluation::ItemKind;
 use crate::executor::archive::{ExportedCampaign, Pruned, Retention};
 use crate::executor::file_tree::{copy_file, create_folder, is_below, remove_folder};
 use crate::executor::folder::{CampaignFolder, CampaignFolders, FolderLock, RUNS};
 use crate::executor::run_record::RunRecord;
-use crate::night::bug_report;
-use crate::night::item::Kind;
+use crate::render::finding_page;
 
 /// Removes the oldest nights, and the valid runs of all but the newest ones. Folders that the user
 /// has named stay as they are.
@@ -29,7 +29,7 @@ pub(crate) fn prune(nights: &CampaignFolders, retention: &Retention) -> anyhow::
             if age >= retention.keep.get()
                 && pruned.remove(&night, |file| {
                     [RECORD, sample_report::FILE].map(Path::new).contains(&file)
-                        || bug_report::is_own(file)
+                        || finding_page::is_own(file)
                 })?
             {
                 continue;
@@ -71,7 +71,7 @@ pub(crate) fn export(
     for NightRecord { name, record } in &mut records {
         take_valid_folders(record);
         create_folder(&site.campaign(name).path)?;
-        bug_report::export(&folder.campaign(name).path, &site.campaign(name).path)?;
+        finding_page::export(&folder.campaign(name).path, &site.campaign(name).path)?;
         let sample = folder.campaign(name).path.join(sample_report::FILE);
         record.sample_report.take_if(|_| has_sample || !sample.is_file());
         if record.sample_report.is_some() {
@@ -87,15 +87,15 @@ pub(crate) fn export(
 }
 
 fn exported(night: &CampaignFolder, record: &Record) -> ExportedCampaign {
-    let conclusion = record.conclusion();
-    let runs = record.judge.findings.shown_runs();
+    let evaluation = record.evaluate();
+    let runs = evaluation.linked_folders();
     let further = record.runs.iter().filter_map(|run| run.folder.clone());
-    let current = conclusion.items.iter().filter(|item| item.kind != Kind::Past);
+    let current = evaluation.items.iter().filter(|item| item.kind != ItemKind::Past);
     ExportedCampaign {
         name: night.name().to_owned(),
         age: night.age(),
-        exit: conclusion.tally().exit(),
-        word: conclusion.word(),
+        exit: evaluation.tally().exit(),
+        word: evaluation.verdict_word(),
         totals: record.totals(),
         failures: current.map(|item| item.title.clone()).collect(),
         further_runs: further.filter(|run| !runs.contains(run)).collect(),

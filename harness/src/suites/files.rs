@@ -11,18 +11,17 @@ use super::{index, junit, released, sample_report};
 use crate::comparison::case_figures::CaseFigures;
 use crate::executor::folder::{CampaignFolder, CampaignFolders, INDEX, JUNIT};
 use crate::executor::run_record::RunRecord;
-use crate::night::bug_report;
-use crate::night::item::Conclusion;
+
+use crate::evaluation::Evaluation;
 
 pub(super) const RECORD: &str = "record.json";
 
 impl Record {
     pub(super) fn read(night: &CampaignFolder) -> anyhow::Result<Record> {
-        let mut record: Record = serde_json::from_slice(&std::fs::read(night.path.join(RECORD))?)?;
+        let bytes = std::fs::read(night.path.join(RECORD))?;
+        let mut record: Record = serde_json::from_slice(&bytes)?;
         anyhow::ensure!(record.format == FORMAT, "its format {} is not known", record.format);
-        if record.judge.runs == 0 && record.judge.findings.0.is_empty() {
-            released::upgrade(&mut record, &night.path);
-        }
+        released::upgrade(&mut record, &bytes, &night.path)?;
         Ok(record)
     }
 
@@ -50,13 +49,6 @@ impl Record {
         self.runs.push(run);
     }
 
-    /// Writes the record, and the pages of the findings that have changed.
-    pub(super) fn save_with_findings(&mut self, night: &CampaignFolder) -> anyhow::Result<()> {
-        bug_report::write_all(&night.path, &mut self.judge, &|_| Vec::new())?;
-        self.entries.clone_from(&self.judge.acceptance.entries);
-        Ok(self.save(night)?)
-    }
-
     /// After the last run: compares the night with its `history`, and writes all its files. `earlier`
     /// are the nights beside it, which are not its history if it is a shard.
     pub(super) fn publish(
@@ -66,17 +58,19 @@ impl Record {
         earlier: &[NightRecord],
         history: &[NightRecord],
         options: RegressionArgs,
-    ) -> anyhow::Result<Conclusion> {
+    ) -> anyhow::Result<Evaluation> {
         self.changes = Changes::of(night.name(), self, history, options);
-        self.judge
-            .compare(night.name(), history.iter().map(|it| (it.name.as_str(), &it.record.judge)));
+        self.campaign.compare(
+            night.name(),
+            history.iter().map(|it| (it.name.as_str(), &it.record.campaign)),
+        );
         self.sample_report = sample_report::keep(self, night)?;
-        self.save_with_findings(night)?;
+        self.save(night)?;
         self.write_trends(nights, night, earlier)?;
         self.write_pages(nights, night, earlier)?;
-        let conclusion = self.conclusion();
-        self.summary(&conclusion, &night.path).publish(&night.path)?;
-        Ok(conclusion)
+        let evaluation = self.evaluate();
+        self.summary(&evaluation, &night.path).publish(&night.path)?;
+        Ok(evaluation)
     }
 
     /// Writes the trends up to this night, which is the newest.

@@ -9,9 +9,9 @@ use report::words;
 
 use super::record::{NightRecord, Record, items_of};
 use super::{coverage, sample_report, trends};
+use crate::evaluation::{Evaluation, Item};
 use crate::executor::key_figures::KeyFigures;
 use crate::executor::run_record::RunRecord;
-use crate::night::item::{Conclusion, Item};
 use crate::render::page::{page, report_link, sign};
 
 /// Number of suite runs in the trend.
@@ -40,8 +40,8 @@ pub(super) fn render_suite_runs<'a>(
 /// Renders the page. `earlier` are other runs of the suite, newest first, with the names of their
 /// folders.
 pub(super) fn render(record: &Record, earlier: &[NightRecord]) -> String {
-    let conclusion = record.conclusion();
-    let headline = record.headline(&conclusion);
+    let evaluation = record.evaluate();
+    let headline = record.headline(&evaluation);
     let started = record.started.replace('T', " ").replace('Z', " UTC");
     let title = format!(
         "{}: {} of {}",
@@ -52,8 +52,8 @@ pub(super) fn render(record: &Record, earlier: &[NightRecord]) -> String {
     page(
         &title,
         html! {
-            (conclusion.page_top(&headline, &format!("suite {}, {started}", record.suite), totals(record)))
-            (matrix(record, &conclusion))
+            (evaluation.page_top(&headline, &format!("suite {}, {started}", record.suite), totals(record)))
+            (matrix(record, &evaluation))
             (coverage::section(record))
             (not_run(record))
             (trend(record, earlier))
@@ -117,7 +117,7 @@ fn left_out(count: usize, shown: usize, noun: &str) -> Markup {
 }
 
 /// The matrix: rows are workloads with their variants, columns are faults.
-fn matrix(record: &Record, conclusion: &Conclusion) -> Markup {
+fn matrix(record: &Record, evaluation: &Evaluation) -> Markup {
     let mut columns: Vec<&str> = Vec::new();
     let mut rows: Vec<(&str, &str)> = Vec::new();
     let mut cells: BTreeMap<(&str, &str), BTreeMap<&str, &str>> = BTreeMap::new();
@@ -148,7 +148,7 @@ fn matrix(record: &Record, conclusion: &Conclusion) -> Markup {
                                 }
                                 @for faults in &columns {
                                     @match cells[&(workload, variant)].get(faults) {
-                                        Some(case) => (cell(by_case.get(case).map_or(&[], Vec::as_slice), conclusion)),
+                                        Some(case) => (cell(by_case.get(case).map_or(&[], Vec::as_slice), evaluation)),
                                         None => td.none {},
                                     }
                                 }
@@ -167,22 +167,22 @@ fn matrix(record: &Record, conclusion: &Conclusion) -> Markup {
     }
 }
 
-fn cell(runs: &[&RunRecord], conclusion: &Conclusion) -> Markup {
+fn cell(runs: &[&RunRecord], evaluation: &Evaluation) -> Markup {
     if runs.is_empty() {
         return html! { td.none { "not run" } };
     }
-    let of_case = conclusion.failing().filter(|item| item.subjects.contains(&runs[0].case));
-    let items = of_case.chain(runs.iter().flat_map(|run| items_of(run, conclusion)));
-    let mut own = Conclusion { items: items.cloned().collect(), notes: Vec::new() };
+    let of_case = evaluation.failing_items().filter(|item| item.cases.contains(&runs[0].case));
+    let items = of_case.chain(runs.iter().flat_map(|run| items_of(run, evaluation)));
+    let mut own = Evaluation { items: items.cloned().collect(), ..Evaluation::default() };
     // Its runs have missed, and it has attempts left.
     if own.items.is_empty()
         && runs.iter().all(|run| run.exit() != Exit::Valid && run.accepted.is_none())
     {
-        own.items.push(Item::gap(String::new()));
+        own.items.push(Item::inconclusive(String::new()));
     }
     let verdict = own.tally().exit().verdict();
     let is_accepted = own.items.is_empty() && runs.iter().any(|run| run.accepted.is_some());
-    let word = if is_accepted { "accepted" } else { own.word() };
+    let word = if is_accepted { "accepted" } else { own.verdict_word() };
     let telling = runs.iter().max_by_key(|run| {
         (items_of(run, &own).len(), run.accepted.is_some(), run.exit() == Exit::Valid)
     });

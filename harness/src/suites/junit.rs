@@ -6,16 +6,17 @@ use quick_junit::{Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
 use report::exit_code::Exit;
 
 use super::record::{Record, items_of};
+use crate::evaluation::{Item, ItemKind};
 use crate::executor::run_record::RunRecord;
-use crate::night::item::{Item, Kind};
-use crate::night::views::test_status;
+use crate::render::table::test_status;
 
 /// Renders `junit.xml`. Cases that were not run are skipped tests.
 pub(super) fn render(record: &Record) -> Result<String, SerializeError> {
     let mut report = Report::new(record.suite.as_str());
-    let conclusion = record.conclusion();
+    let evaluation = record.evaluate();
     // The items that have no failed run among the test cases.
-    let mut rest = Vec::from_iter(conclusion.failing().filter(|item| item.kind != Kind::Shard));
+    let mut rest =
+        Vec::from_iter(evaluation.failing_items().filter(|item| item.kind != ItemKind::Shard));
     let mut workloads: Vec<&str> = Vec::new();
     for case in &record.cases {
         if !workloads.contains(&case.workload.as_str()) {
@@ -34,7 +35,7 @@ pub(super) fn render(record: &Record) -> Result<String, SerializeError> {
                 suite.add_test_case(TestCase::new(case.id.as_str(), status));
             }
             for run in runs {
-                let items = items_of(run, &conclusion);
+                let items = items_of(run, &evaluation);
                 rest.retain(|item| !items.iter().any(|own| std::ptr::eq(*own, *item)));
                 suite.add_test_case(test_case(run, &items));
             }
@@ -54,15 +55,15 @@ pub(super) fn render(record: &Record) -> Result<String, SerializeError> {
     for item in rest {
         let [suite, regressions] = &mut suites;
         match item.kind {
-            Kind::Regression(_) => regressions.add_test_case(item.test_case()),
-            Kind::Unfinished => {
+            ItemKind::Regression(_) => regressions.add_test_case(item.test_case()),
+            ItemKind::Unfinished => {
                 suite.add_test_case(TestCase::new("the suite has finished", test_status(&[item])))
             }
             _ => suite.add_test_case(item.test_case()),
         };
     }
     report.add_test_suites(suites.into_iter().filter(|suite| !suite.test_cases.is_empty()));
-    report.add_test_suites(record.merged.iter().map(|_| conclusion.shard_tests()));
+    report.add_test_suites(record.merged.iter().map(|_| evaluation.shard_tests()));
     ::report::junit::serialize(report)
 }
 

@@ -13,10 +13,10 @@ use super::rounds;
 use crate::comparison::case_figures::CaseFigures;
 use crate::comparison::series::Kind;
 use crate::comparison::turns::{PAIRS_MAX, Turns};
+use crate::evaluation::{Item, Note};
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::RUNS;
 use crate::executor::pool::{ChildRun, Pool, Request};
-use crate::night::item::{Item, Note};
 use crate::run::RunSpec;
 use crate::usage::BadUsage;
 
@@ -138,7 +138,7 @@ pub(super) fn gaps(record: &Record) -> impl Iterator<Item = Item> {
     needed.filter_map(|(case, turns)| {
         Some(Item {
             detail: Some(turns.problem.clone()?),
-            ..Item::gap(format!("{case} could not be compared with the last good version"))
+            ..Item::inconclusive(format!("{case} could not be compared with the last good version"))
         })
     })
 }

@@ -8,11 +8,13 @@ use super::coverage::sum;
 use super::files::records;
 use super::record::{FORMAT, Record};
 use super::regressions::RegressionArgs;
-use super::source::strike;
+use crate::evaluation::CampaignFacts;
+use crate::render::finding_page::FindingPages;
+
 use crate::acceptance::Accepted;
+use crate::acceptance::EntryReport;
 use crate::executor::folder::{CampaignFolder, CampaignFolders, now};
 use crate::executor::shards::{Merged, MergedCampaign, Part};
-use crate::night::expected::EntryReport;
 
 /// Writes the record and the pages of `night`. It gets the files of all runs that were not valid, and of
 /// one valid run of each case.
@@ -37,8 +39,7 @@ pub(crate) fn merge(
         if record.runs.is_empty() && !record.cases.is_empty() {
             merged.problems.push(format!("{} has made no run", part.name()));
         }
-        record.runs.iter_mut().for_each(|run| strike(run, accepted));
-        record.judge.move_to(&night.path, part, accepted);
+        record.campaign = record.campaign.with_merged_paths(part, &night.path);
         move_runs(&mut record, part, night)?;
         whole = Some(match whole {
             None => record,
@@ -58,16 +59,22 @@ pub(crate) fn merge(
     whole.merged = Some(merged.clone());
 
     let earlier = records(folder.all());
-    for entry in &accepted.entries {
-        EntryReport::new(entry, None).add_to(&mut whole.judge.acceptance.entries);
-    }
-    whole.judge.take_over_runs(parts, &night.path)?;
-    let conclusion = whole.publish(folder, night, &earlier, &earlier, options)?;
-    let text = format!("{}{}\n", conclusion.terminal(&night.path), whole.totals());
+    let mut campaign = std::mem::take(&mut whole.campaign);
+    campaign.accepted.entries.extend(accepted.entries.iter().cloned());
+    campaign
+        .journal
+        .entry_reports
+        .extend(accepted.entries.iter().map(|it| EntryReport::new(it, None)));
+    let mut campaign = campaign.with_files_of(parts, &night.path)?;
+    let evaluation = campaign.evaluate(&CampaignFacts::default());
+    FindingPages::default().write(&night.path, &mut campaign, &evaluation, &|_| Vec::new())?;
+    whole.set_campaign(campaign, &evaluation);
+    let evaluation = whole.publish(folder, night, &earlier, &earlier, options)?;
+    let text = format!("{}{}\n", evaluation.terminal(&night.path), whole.totals());
     Ok(MergedCampaign {
         headline: Some(whole.cases_run()),
         merged,
-        tally: conclusion.tally(),
+        tally: evaluation.tally(),
         text,
     })
 }
@@ -97,7 +104,7 @@ fn joined(mut whole: Record, mut other: Record) -> Record {
     whole.runs.append(&mut other.runs);
     other.skipped.retain(|new| whole.skipped.iter().all(|known| known.case != new.case));
     whole.skipped.append(&mut other.skipped);
-    whole.judge.join(other.judge);
+    whole.campaign.append(other.campaign);
     whole.coverage = sum(whole.coverage.into_iter().chain(other.coverage));
     whole
 }

@@ -6,7 +6,7 @@
 //! index.html, junit.xml, summary.md <── record.json, after every run <── source
 //! ```
 //!
-//! The layer `night` judges the runs.
+//! `scheduling` executes the runs, and `evaluation` computes the result.
 //! Each run is a separate process, so a failure never hides another one. An invalid run is repeated
 //! with the same inputs, and the page shows how often it was invalid again; no result is ever
 //! dropped. A suite that was stopped continues where it was.

@@ -15,23 +15,20 @@ use super::last_good::LastGood;
 use super::record::{CaseRecord, FORMAT, NightRecord, Record, Skipped};
 use super::regressions::RegressionArgs;
 use super::rounds::{Rounds, failed_seeds};
-use super::source::{Cases, strike};
+use super::source::RunningSuite;
 use super::systems::Systems;
 use super::{names, order, select, split, terminal};
-use crate::acceptance::AcceptedFile;
+use crate::acceptance::{Accepted, AcceptedFile, EntryReport};
+use crate::evaluation::{Untested, Waivers, current_commit};
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::{CampaignFolder, CampaignFolders, FolderLock, now};
 use crate::executor::jobs::JobLimits;
 use crate::executor::machine::Machine;
 use crate::executor::pool::cores;
 use crate::executor::shards::{ShardArgs, ShardRecord, ShardRun};
-use crate::night::driver::{Driver, EXPLAINING_MIN};
-use crate::night::expected::EntryReport;
-use crate::night::history::current_commit;
-use crate::night::triage::Triage;
-use crate::night::untested::{Untested, Waivers};
 use crate::run::prepare::subject::Subject;
 use crate::run::random_seed;
+use crate::scheduling::{Driver, EXPLAINING_MIN, ScenarioTarget};
 use crate::usage::{BadUsage, check_bug, duration};
 
 /// Up to this number of cores, each gets a run. Larger machines are limited by their disk.
@@ -166,11 +163,18 @@ impl Selection {
             spec.fresh || shard.as_ref().is_some_and(|shard| shard.unfinished(&home).is_none());
         let Open { night, mut record, earlier, _lock } = open(spec, is_fresh, &suite, &home)?;
         record.skipped = skipped;
-        record.judge.untested = untested;
-        record.judge.fails_unreached = spec.fail_unreached;
-        record.judge.history.commit.clone_from(&record.commit);
-        record.judge.accept_too(&accepted, &night.path);
-        record.runs.iter_mut().for_each(|run| strike(run, &accepted));
+        let campaign = &mut record.campaign;
+        campaign.request.untested = untested;
+        campaign.request.fails_unreached = spec.fail_unreached;
+        campaign.request.has_exit_code_3 = true;
+        campaign.history.commits = Vec::from_iter(record.commit.clone());
+        campaign.accepted = accepted.clone();
+        for entry in &accepted.entries {
+            let subject =
+                systems.all().find(|it| it.name() == entry.system).or(systems.all().next());
+            let mismatch = entry.mismatch(subject.map_or("", Subject::name), &BTreeMap::new());
+            campaign.journal.entry_reports.push(EntryReport::new(entry, mismatch));
+        }
         // The pages link to the trends from the first run on.
         record.write_trends(&home, &night, &earlier)?;
         let shard = shard.map(|shard| ShardRun::begin(&night.path, shard)).transpose()?;
@@ -196,13 +200,13 @@ impl Selection {
         let cases = Vec::from_iter(order.into_iter().map(|position| suite.cases[position].clone()));
         // With a given seed, or without a budget, the runs must not depend on earlier results.
         let retries = spec.budget.is_some() && spec.seed.is_none();
-        let mut source = Cases {
+        let mut source = RunningSuite {
             rounds: Rounds::new(cases.clone(), record.seed),
             first: Some(failed_seeds(&cases, if retries { history } else { &[] })),
             record,
             cases: &suite.cases,
             systems: &systems,
-            accepted: &accepted,
+
             has_budget: budget.is_some(),
 
             night: &night,
@@ -211,66 +215,65 @@ impl Selection {
             shard: shard.as_ref(),
         };
         let runs = ChildRuns::prepare()?;
-        make_runs(&runs, &mut source, spec, limits)?;
+        run_phases(&runs, &mut source, spec, &accepted, limits)?;
 
         let mut record = source.record;
         if let Some(last_good) = last_good {
             record.turns = last_good.take_turns(&runs, &suite.cases, &record, &night.path)?;
         }
         record.finished = (!runs.is_stopped()).then(now);
-        let conclusion = record.publish(&home, &night, &earlier, history, spec.regressions)?;
-        let mut tally = conclusion.tally();
+        let evaluation = record.publish(&home, &night, &earlier, history, spec.regressions)?;
+        let mut tally = evaluation.tally();
         shard.iter().try_for_each(|shard| shard.end(&runs, &mut tally))?;
         Ok(Ended {
-            summary: terminal::last_lines(&record, &conclusion, &night, tally.exit()),
+            summary: terminal::last_lines(&record, &evaluation, &night, tally.exit()),
             tally,
         })
     }
 }
 
-/// The cases, the scenarios of accepted findings, the controls, and then the work on the findings.
-fn make_runs(
+/// Runs the cases, the scenarios of accepted findings and the negative controls, and then explains the
+/// findings. Leaves the outcomes of all these runs in the record of `source`.
+fn run_phases(
     runs: &ChildRuns,
-    source: &mut Cases<'_>,
+    source: &mut RunningSuite<'_>,
     spec: &SuiteSpec,
+    accepted: &Accepted,
     limits: JobLimits,
 ) -> anyhow::Result<()> {
-    let Cases { cases, systems, accepted, night, .. } = *source;
-    let triage = Triage::new(night.path.clone(), systems.baselines(cases), |_| {});
-    let mut driver = Driver::new(runs, &night.path, accepted, triage, limits.jobs);
+    let RunningSuite { cases, systems, night, .. } = *source;
+    let mut driver = Driver::new(runs, &night.path, source.record.campaign.clone(), |_| {});
+    driver.jobs = limits.jobs;
+    driver.allow_experiments(systems.baselines(cases));
     let began = Instant::now();
     driver.run(source, limits)?;
-    driver.make_up_for_misses(source, false)?;
+    driver.retry_inconclusive(source, false)?;
     for (position, entry) in accepted.entries.iter().enumerate() {
         let subject = systems.all().find(|subject| subject.name() == entry.system);
-        let name = subject.or(systems.all().next()).map_or("", Subject::name);
-        EntryReport::new(entry, entry.mismatch(name, &BTreeMap::new()))
-            .add_to(&mut source.record.judge.acceptance.entries);
         if let Some(subject) =
             subject.filter(|_| spec.shard.shard.is_none_or(|it| it.has(position)))
         {
-            driver.try_entry(source, position, subject, spec.bug.as_deref(), None, None)?;
+            let target =
+                ScenarioTarget { subject, bug: spec.bug.as_deref(), programs: None, world: None };
+            driver.run_accepted_scenario(position, &target)?;
         }
     }
-
-    let judge = &mut source.record.judge;
-    judge.controls.0.clear();
-    // Controls back up valid runs, and `merge` may accept the failures of a shard.
+    // Only a case that can pass needs a control. A shard's failed case can, if `merge` accepts the failure.
+    let counts = &driver.evaluation().counts.cases;
     let may_pass = |case: &&Case| {
-        judge.accounts().any(|(name, account)| {
-            *name == case.record.id
-                && (account.valid > 0 || source.shard.is_some() && account.is_tested())
-        })
+        counts
+            .get(&case.record.id)
+            .is_some_and(|it| it.valid > 0 || source.shard.is_some() && it.is_tested())
     };
-    for group in systems.controlled(cases.iter().filter(may_pass)) {
-        judge.controls.make(runs, &night.path, &group)?;
-    }
-
+    let groups = systems.controlled(cases.iter().filter(may_pass));
+    driver.run_controls(&groups)?;
     // Several shards often explain the same finding, so they get no minimum.
     let least = if source.shard.is_some() { Duration::ZERO } else { EXPLAINING_MIN };
     let explaining =
         spec.explain_budget.unwrap_or((spec.budget.unwrap_or(began.elapsed()) / 4).max(least));
-    driver.explain(source, explaining, Duration::ZERO)
+    driver.explain(source, explaining, Duration::ZERO)?;
+    source.record.campaign = driver.finish();
+    Ok(())
 }
 
 fn announce(suite: &Suite, record: &Record, jobs: usize) {
@@ -283,8 +286,8 @@ fn announce(suite: &Suite, record: &Record, jobs: usize) {
     ));
 }
 
-/// Continues the latest night of the suite if it was stopped and has the same cases, or begins a new
-/// one.
+/// Continues the latest execution of the suite if it was interrupted, and has the same cases and the
+/// same git commit. Begins a new one otherwise.
 fn open(
     spec: &SuiteSpec,
     is_fresh: bool,
@@ -299,6 +302,8 @@ fn open(
         !is_fresh
             && newest.finished.is_none()
             && newest.cases == cases
+// The runs of another commit say nothing about this one.
+&& newest.commit == current_commit()
             && spec.seed.is_none_or(|seed| seed == newest.seed)
     });
     if let Some(position) = continued {

@@ -10,13 +10,13 @@ use serde::{Deserialize, Serialize};
 
 use super::last_good::{self, CaseTurns};
 use super::regressions::Changes;
+use crate::acceptance::EntryReport;
 use crate::comparison::case_figures::CaseFigures;
 use crate::comparison::series::{Kind, SAMPLES_MIN};
+use crate::evaluation::{Campaign, CampaignFacts, Evaluation, Item, ItemKind, Note};
 use crate::executor::run_record::RunRecord;
 use crate::executor::shards::Merged;
-use crate::night::expected::EntryReport;
-use crate::night::item::{Conclusion, Item, Kind as ItemKind, Note};
-use crate::night::judge::Judge;
+use crate::failure::{Evidence, Signature};
 use crate::render::markdown::JobSummary;
 
 /// Version of `record.json`.
@@ -104,9 +104,9 @@ pub(super) struct Record {
     pub(super) sample_report: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) entries: Vec<EntryReport>,
-    /// The records of earlier releases get it when they are read.
+    /// The outcomes of all runs. While the suite runs, this is a copy that the driver updates at each save.
     #[serde(default)]
-    pub(super) judge: Judge,
+    pub(super) campaign: Campaign,
 }
 
 /// A case that the system of `--adapter`, or this machine, cannot have.
@@ -130,12 +130,22 @@ pub(super) struct NightRecord {
 }
 
 impl Record {
-    /// The items of the judge, and the regressions.
-    pub(super) fn conclusion(&self) -> Conclusion {
-        let mut conclusion = self.judge.conclude(self.finished.is_some(), self.merged.as_ref());
-        conclusion.items.extend(self.changes.items(self).chain(last_good::gaps(self)));
-        conclusion.items.sort_by_key(|item| (item.kind == ItemKind::Past, !item.fails()));
-        conclusion.notes.extend([
+    /// Stores `campaign`, and copies its `evaluation` to the released fields of the record.
+    pub(super) fn set_campaign(&mut self, campaign: Campaign, evaluation: &Evaluation) {
+        self.entries = EntryReport::without_duplicates(&campaign.journal.entry_reports);
+        mark_accepted(&mut self.runs, evaluation);
+        self.campaign = campaign;
+    }
+
+    pub(super) fn evaluate(&self) -> Evaluation {
+        let mut evaluation = self.campaign.evaluate(&CampaignFacts {
+            is_finished: self.finished.is_some(),
+            shard_problems: self.merged.iter().flat_map(|merged| merged.problems.clone()).collect(),
+            comparisons: self.changes.items(self).chain(last_good::gaps(self)).collect(),
+            ineffective_faults: Vec::new(),
+        });
+        evaluation.items.sort_by_key(|item| (item.kind == ItemKind::Past, !item.fails()));
+        evaluation.notes.extend([
             last_good::note(self),
             Note::new("failover", "Failover", self.failover_lines()),
             Note::new(
@@ -145,16 +155,16 @@ impl Record {
             ),
             Note::new("skipped", "Skipped", self.skipped.iter().map(ToString::to_string).collect()),
         ]);
-        conclusion
+        evaluation
     }
 
     /// Its result in a few words. A pass says how many cases the budget has left to it.
-    pub(super) fn headline(&self, conclusion: &Conclusion) -> String {
+    pub(super) fn headline(&self, evaluation: &Evaluation) -> String {
         let have_runs_passed =
-            conclusion.failing().all(|it| matches!(it.kind, ItemKind::Regression(_)));
+            evaluation.failing_items().all(|it| matches!(it.kind, ItemKind::Regression(_)));
         let mut parts = Vec::new();
         if !have_runs_passed || !self.changes.fails() {
-            parts.push(conclusion.word().to_owned());
+            parts.push(evaluation.verdict_word().to_owned());
         }
         if !self.changes.regressions.is_empty() {
             parts.push(words::counted(self.changes.regressions.len() as u64, "regression"));
@@ -175,15 +185,15 @@ impl Record {
     }
 
     /// `summary.md` of the night in this folder.
-    pub(super) fn summary(&self, conclusion: &Conclusion, folder: &Path) -> JobSummary {
-        let title = format!("Suite {}: {}", self.suite, self.headline(conclusion));
+    pub(super) fn summary(&self, evaluation: &Evaluation, folder: &Path) -> JobSummary {
+        let title = format!("Suite {}: {}", self.suite, self.headline(evaluation));
         let figures = words::counted(self.changes.compared as u64, "figure");
         let Record { version, seed, .. } = self;
         let totals = format!(
             "{}. {figures} had a baseline. Breakwater {version}, suite seed {seed}.",
             self.totals()
         );
-        conclusion.markdown(&title, &totals, folder)
+        evaluation.markdown(&title, &totals, folder)
     }
 
     /// Such as `2 of 3 cases ran`.
@@ -282,20 +292,47 @@ impl Record {
     }
 }
 
+/// Shows in the record of each run which of its failures `evaluation` has found to be accepted.
+pub(super) fn mark_accepted(runs: &mut [RunRecord], evaluation: &Evaluation) {
+    let mut labels: BTreeMap<(&Evidence, &Signature), String> = BTreeMap::new();
+    for occurrence in &evaluation.suppressed {
+        let label = occurrence.accepted.iter().map(ToString::to_string).collect::<String>();
+        labels.extend(
+            occurrence.signatures().map(|it| ((&occurrence.run.evidence, it), label.clone())),
+        );
+    }
+    for run in runs {
+        // The first releases stored no evidence, and their runs keep what they were stored with.
+        let Some(evidence) = &run.evidence else { continue };
+        let label = |failure| labels.get(&(evidence, failure));
+        run.remaining =
+            evidence.failures.iter().filter(|it| label(it).is_none()).cloned().collect();
+        run.struck_by = Vec::from_iter(BTreeSet::from_iter(
+            evidence.failures.iter().filter_map(label).cloned(),
+        ));
+        run.violation = run.remaining.first().map(ToString::to_string);
+        run.accepted = run.struck_by.first().filter(|_| run.remaining.is_empty()).cloned();
+    }
+}
+
 /// The failing items in which a run has a part.
-pub(super) fn items_of<'a>(run: &RunRecord, conclusion: &'a Conclusion) -> Vec<&'a Item> {
+pub(super) fn items_of<'a>(run: &RunRecord, evaluation: &'a Evaluation) -> Vec<&'a Item> {
     let has_part = |item: &&Item| match item.kind {
-        ItemKind::Gap => {
-            item.subjects.contains(&run.case)
-                && run.exit() != Exit::Valid
-                && run.remaining.is_empty()
+        ItemKind::Inconclusive => {
+            item.cases.contains(&run.case) && run.exit() != Exit::Valid && run.remaining.is_empty()
+        }
+        // The first releases stored no failures for a run.
+        ItemKind::Finding(_) if run.evidence.is_none() => {
+            item.cases.contains(&run.case)
+                && run.accepted.is_none()
+                && matches!(run.exit(), Exit::Invalid | Exit::NotRecovered)
         }
         _ => run
             .remaining
             .iter()
             .any(|seen| item.failures.iter().any(|it| it.in_any_workload().names(seen))),
     };
-    conclusion.failing().filter(has_part).collect()
+    evaluation.failing_items().filter(has_part).collect()
 }
 
 #[cfg(test)]
@@ -346,7 +383,7 @@ pub(super) mod fixtures {
             runs,
             ..Record::default()
         };
-        crate::suites::released::upgrade(&mut record, Path::new("/nowhere"));
+        record.campaign = crate::suites::released::campaign_of_runs(&record, Path::new("/nowhere"));
         record
     }
 }
@@ -363,11 +400,11 @@ mod tests {
         let kill = case("register", "kill");
         let runs = [0, 255, 1, 2].map(|code| run(&kill, code as u64, code));
         assert_eq!(
-            record(vec![kill.clone()], runs.to_vec()).conclusion().tally().exit_code(),
+            record(vec![kill.clone()], runs.to_vec()).evaluate().tally().exit_code(),
             exit_code::INVALID
         );
         assert_eq!(
-            record(vec![kill.clone()], Vec::new()).conclusion().tally().exit_code(),
+            record(vec![kill.clone()], Vec::new()).evaluate().tally().exit_code(),
             exit_code::UNKNOWN
         );
         let none = record(vec![kill], Vec::new());
@@ -379,12 +416,12 @@ mod tests {
         let cases = vec![case("register", "kill"), case("set", "kill")];
         let night = record(cases.clone(), vec![run(&cases[0], 1, 0)]);
         assert_eq!(
-            (night.conclusion().tally().exit_code(), &*night.headline(&night.conclusion())),
+            (night.evaluate().tally().exit_code(), &*night.headline(&night.evaluate())),
             (0, "valid, 1 of 2 cases ran")
         );
         let stopped = Record { finished: None, ..night };
         assert_eq!(
-            (stopped.conclusion().tally().exit_code(), &*stopped.headline(&stopped.conclusion())),
+            (stopped.evaluate().tally().exit_code(), &*stopped.headline(&stopped.evaluate())),
             (2, "not finished")
         );
     }
@@ -398,12 +435,12 @@ mod tests {
         };
         let mut night =
             record(vec![kill.clone()], vec![with(1, "crash"), with(2, "set"), with(3, "crash")]);
-        assert_eq!(Vec::from_iter(night.conclusion().items.iter().map(|item| item.runs)), [2, 1]);
+        assert_eq!(Vec::from_iter(night.evaluate().items.iter().map(|item| item.runs)), [2, 1]);
         night.merged =
             Some(Merged { problems: vec!["shard 2/2 is missing".to_owned()], ..Merged::default() });
-        assert_eq!(night.conclusion().tally().exit_code(), exit_code::INVALID);
-        night.judge = record(vec![kill.clone()], vec![run(&kill, 1, 0)]).judge;
-        assert_eq!(night.conclusion().tally().exit_code(), exit_code::UNKNOWN);
+        assert_eq!(night.evaluate().tally().exit_code(), exit_code::INVALID);
+        night.campaign = record(vec![kill.clone()], vec![run(&kill, 1, 0)]).campaign;
+        assert_eq!(night.evaluate().tally().exit_code(), exit_code::UNKNOWN);
     }
 
     #[test]
@@ -413,7 +450,7 @@ mod tests {
         let again = |code| RunRecord { repetition: true, ..run(&kill, 5, code) };
         let other = RunRecord { repetition: true, ..run(&kill, 6, exit_code::INVALID) };
         let record = record(vec![kill.clone()], vec![first.clone(), again(1), again(0), other]);
-        assert_eq!(record.conclusion().items.len(), 1);
+        assert_eq!(record.evaluate().items.len(), 1);
         assert_eq!(record.counts(), [0, 1, 0]);
     }
 }

@@ -16,7 +16,7 @@ use crate::comparison::nights::decisive_figures;
 use crate::comparison::rule::Conditions;
 use crate::comparison::series::{Kind, NOT_SERVED, Series};
 use crate::comparison::turns::Pairs;
-use crate::night::item::{Age, Item, Kind as ItemKind, Status};
+use crate::evaluation::{FailureAge, Item, ItemKind, Novelty};
 
 /// Most nights in a baseline.
 const BASELINE_NIGHTS: usize = 7;
@@ -65,7 +65,7 @@ pub(super) struct Change {
     inputs: Vec<String>,
     /// The same nights for the table; empty in the records of earlier releases.
     #[serde(default)]
-    age: Age,
+    age: FailureAge,
     /// Whether runs in turns with the last good version have shown it. Only they can end it.
     #[serde(default)]
     is_from_turns: bool,
@@ -73,7 +73,7 @@ pub(super) struct Change {
 
 impl Change {
     fn ongoing(&self) -> Change {
-        Change { age: Age { status: Status::Ongoing, ..self.age.clone() }, ..self.clone() }
+        Change { age: FailureAge { status: Novelty::Ongoing, ..self.age.clone() }, ..self.clone() }
     }
 
     /// The line about its end.
@@ -126,7 +126,7 @@ impl Changes {
             reasons: vec![change.details()],
             age: Some(change.age.clone()),
             runs: record.runs_of(&change.case).count() as u64,
-            subjects: [change.case.clone()].into(),
+            cases: [change.case.clone()].into(),
             page: Some(trends::link(&change.case)),
             command: record
                 .runs_of(&change.case)
@@ -139,7 +139,7 @@ impl Changes {
             )
         });
         open.chain(self.ended.iter().map(|line| Item {
-            age: Some(Age { status: Status::Gone, ..Age::default() }),
+            age: Some(FailureAge { status: Novelty::Gone, ..FailureAge::default() }),
             ..Item::new(ItemKind::Past, Exit::Valid, format!("Back at the baseline: {line}"))
         }))
     }
@@ -294,10 +294,11 @@ impl CaseHistory<'_> {
             now: now.clone(),
             runs_with_other_seeds: None,
             since: self.record.label(self.name),
-            age: Age {
-                status: Status::New,
-                last_good: last.map(|it| it.night.record.judge.commit_or(&it.night.name)),
-                first_bad: Some(self.record.judge.commit_or(self.name)),
+            age: FailureAge {
+                status: Novelty::New,
+                last_good: last
+                    .map(|it| it.night.record.campaign.history.commit_or(&it.night.name)),
+                first_bad: Some(self.record.campaign.history.commit_or(self.name)),
             },
             last_good: last.map_or("the version of --last-good".to_owned(), |it| {
                 it.night.record.label(&it.night.name)
@@ -386,7 +387,7 @@ mod tests {
     fn every_summary_says_what_became_worse_by_how_much_and_since_when() {
         let mut nights = Vec::new();
         add(&mut nights, sealed(600), FAILING);
-        let summary = |night: &Record| night.summary(&night.conclusion(), "".as_ref());
+        let summary = |night: &Record| night.summary(&night.evaluate(), "".as_ref());
         let calm = summary(&add(&mut nights, sealed(610), FAILING));
         for word in ["slower", "worse", "regress", "longer"] {
             assert!(!calm.text().to_lowercase().contains(word), "{}", calm.text());
@@ -394,7 +395,7 @@ mod tests {
         let mut slow = add(&mut nights, sealed(900), FAILING);
         for text in [
             summary(&slow).text().to_owned(),
-            slow.conclusion().terminal("".as_ref()),
+            slow.evaluate().terminal("".as_ref()),
             index::render(&slow, &[]),
             junit::render(&slow).unwrap(),
         ] {
@@ -404,10 +405,10 @@ mod tests {
                 "{text}"
             );
         }
-        assert_eq!(slow.conclusion().tally().exit_code(), 1);
+        assert_eq!(slow.evaluate().tally().exit_code(), 1);
         slow.changes.options.fail_on_regression = false;
         assert_eq!(
-            (slow.conclusion().tally().exit_code(), &*slow.headline(&slow.conclusion())),
+            (slow.evaluate().tally().exit_code(), &*slow.headline(&slow.evaluate())),
             (0, "valid, 1 regression")
         );
         assert!(!junit::render(&slow).unwrap().contains("<failure"));

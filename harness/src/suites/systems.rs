@@ -10,15 +10,15 @@ use platform::{FabricChoice, PlatformChoice};
 use super::definition::Case;
 use super::record::Skipped;
 use crate::acceptance::{Accepted, AcceptedFile};
+use crate::evaluation::Untested;
 use crate::executor::machine::Machine;
 use crate::explain::isolate::ExperimentSpace;
-use crate::night::controls::Controlled;
-use crate::night::portable;
-use crate::night::untested::Untested;
+use crate::render::portable_command;
 use crate::run::RunSpec;
 use crate::run::prepare::fit::missing_fault;
 use crate::run::prepare::subject::Subject;
 use crate::scenario::Scenario;
+use crate::scheduling::ControlGroup;
 use crate::usage::BadUsage;
 
 /// By the options `system` and `adapter`.
@@ -114,15 +114,15 @@ impl Systems {
     pub(super) fn controlled<'a>(
         &self,
         cases: impl Iterator<Item = &'a Case>,
-    ) -> Vec<Controlled<'_>> {
+    ) -> Vec<ControlGroup<'_>> {
         let mut groups = BTreeMap::new();
         for (spec, subject) in cases.filter_map(|case| Some((&case.spec, self.of(&case.spec)?))) {
             let system = spec
                 .text("adapter")
-                .map_or(subject.name().to_owned(), |path| portable::relative(&path));
+                .map_or(subject.name().to_owned(), |path| portable_command::relative(&path));
             let parts = [system, spec.world.to_string()].into_iter().chain(spec.settings.clone());
             let setting = Vec::from_iter(parts).join(", ");
-            let new = Controlled {
+            let new = ControlGroup {
                 system: &subject.description,
                 setting: setting.clone(),
                 specs: Vec::new(),

@@ -8,8 +8,8 @@ use report::words;
 use super::definition::{Case, Suite};
 use super::record::{Record, Skipped};
 use super::split::planned;
+use crate::evaluation::Evaluation;
 use crate::executor::folder::{CampaignFolder, INDEX};
-use crate::night::item::Conclusion;
 
 /// The expected time of all runs of one round, one after the other.
 pub(super) fn round(cases: &[Case]) -> Duration {
@@ -40,7 +40,7 @@ pub(super) fn listing(suite: &Suite, skipped: &[Skipped]) -> String {
 /// The final lines. The first one says how many cases ran, because a budget may leave some out.
 pub(super) fn last_lines(
     record: &Record,
-    conclusion: &Conclusion,
+    evaluation: &Evaluation,
     night: &CampaignFolder,
     exit: Exit,
 ) -> String {
@@ -49,7 +49,7 @@ pub(super) fn last_lines(
     if record.lacks_baseline() {
         text += "no baseline: no earlier night has these cases, so no figure was compared\n";
     }
-    text += &conclusion.terminal(&night.path);
+    text += &evaluation.terminal(&night.path);
     let not_run = record.not_run().len();
     if record.finished.is_none() {
         text += "stopped; the same command continues from here\n";

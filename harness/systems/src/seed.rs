@@ -1,4 +1,7 @@
 //! Named random streams, all derived from one printed seed.
+//!
+//! Each purpose has a stream of its own, so that more random choices in one part of a run change
+//! nothing in another part.
 
 use rand::SeedableRng;
 use rand::rand_core::Rng;

@@ -1,4 +1,8 @@
 //! The APIs for clients and operators: gRPC, HTTP and health checks.
+//!
+//! The API forwards a request to the leader itself. raft-rs could forward the proposal, but then no
+//! node would know its outcome, while the answer to a forwarded gRPC request says whether the
+//! request may have had an effect.
 
 mod grpc;
 mod grpc_middleware;

@@ -24,6 +24,10 @@
 //! - no group starves another one: a turn takes a limited part of each group's queue;
 //! - a panic or a storage error in any of the threads ends the process. A node that works only in
 //!   part is worse than one that is down, and a disk that failed once is not used again.
+//!
+//! Four threads serve all groups, because on few cores a pool would take time from the network
+//! threads. One log thread can sync for all groups at once, one apply thread keeps the order of
+//! entries, and one further thread does slow work such as snapshots.
 
 mod administration;
 mod appends;

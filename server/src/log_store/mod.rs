@@ -5,6 +5,18 @@
 //! groups, so that one sync serves all of them.
 //!
 //! [`SegmentLogStore`] is durable, [`MemoryLogStore`] is not. The same tests run on both.
+//!
+//! The Raft log is not in RocksDB, which would write each entry twice and grow its files with every
+//! sync. Reusing log files would avoid that growth, but RocksDB then mistakes the old bytes behind
+//! the last record for damage.
+//!
+//! The end of the log is written in the same sync as the records. A second sync would tell a torn
+//! write from damage, but double the latency of a write. The other replicas resolve that doubt
+//! instead; see `docs/store/damage.md`.
+//!
+//! A disk whose sync has failed is not used again: the kernel may treat pages as written that never
+//! reached the disk, so the next sync would succeed and mean nothing. The node exits, and the next
+//! process writes the doubtful records again.
 
 mod checksum;
 mod members;

@@ -19,6 +19,12 @@
 //!   log index, plus a constant offset in a group that got keys of other groups;
 //! - a key is served by one group at a time. A group neither writes nor reads keys that it does not
 //!   own.
+//!
+//! RocksDB and memory differ only in where the bytes are kept. So the simulated store and the
+//! production store cannot differ in sessions, leases or transactions.
+//!
+//! The state has no write-ahead log of its own. After a crash RocksDB holds the state at an earlier
+//! log position, and the Raft log is replayed from there.
 
 mod answers;
 mod census;

@@ -1,5 +1,8 @@
 //! The effect of an operation on its object. A workload declares it, and one table has the default for
 //! familiar names.
+//!
+//! `run.json` records the declarations, so that a stored run is checked with the effects that it
+//! had.
 
 use std::collections::BTreeMap;
 

@@ -12,6 +12,10 @@
 //! The jump replaces instructions in front of `syscall`. So a thread that waits is always at the
 //! original instruction, where debuggers and unwinders expect it. The stubs find what they
 //! need in the page of the node's clock.
+//!
+//! A stop costs two process switches, far more than most calls, which is why these calls are
+//! patched; `--full-log` turns that off. The budget keeps a loop of such calls from stalling the
+//! simulation. Whatever the tracer does in place of the kernel has a test in `tests/conformance`.
 
 use std::collections::BTreeMap;
 use std::mem::offset_of;

@@ -31,7 +31,7 @@ pub struct FindingsArgs {
     pub list: bool,
 }
 
-/// Reproduces the published_findings, and writes their page.
+/// Reproduces the published findings, and writes their page.
 pub fn run(args: &FindingsArgs) -> anyhow::Result<i32> {
     let spec = FindingsSpec {
         only: args.only.clone(),

@@ -5,6 +5,9 @@
 //! time a file asks the night to pause its other runs.
 //!
 //! Outside of a night these functions make no further system call, which would move a sealed run's times.
+//!
+//! The delay is measured, because a repetition could not tell a busy machine from a rare hang: both
+//! usually pass the second time.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs;

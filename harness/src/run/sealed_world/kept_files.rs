@@ -5,6 +5,9 @@
 //! RUN/world-files/HASH        the bytes of a file that it has read
 //! NIGHT/.world-files/HASH     a hard link, by which later runs share these bytes
 //! ```
+//!
+//! `replay`, `shrink` and `why` first enter a mount namespace that has these files at their old
+//! paths, so no other code needs to know about them.
 
 use std::fs::{self, File};
 use std::io;

@@ -7,6 +7,10 @@
 //! ```
 //!
 //! Inside, the harness makes the run as in the real world. Its platform sends requests to the tracer.
+//!
+//! Observing a run does not change it: breakpoints and records take no virtual time. A step that
+//! waits for an event changes nothing either, because the harness inside learns of the step only
+//! when the tracer has triggered it. So the cause of a failure can be traced afterwards.
 
 mod device;
 mod inside;

@@ -13,12 +13,10 @@ use serde::Deserialize;
 
 use super::BenchmarkSpec;
 use super::searches::{self, Wanted};
+use crate::evaluation::finding_file;
 use crate::executor::pool::cores;
 use crate::failure::{Evidence, FaultsAndSettings, Signature};
-use crate::night::bug_report;
-use crate::night::finding::Finding;
-use crate::night::occurrences::Occurrence;
-use crate::run::detection::evidence;
+use crate::grouping::Finding;
 use crate::search::archive::StoredSearch;
 use crate::search::steering::HARSH_DISKS;
 use crate::usage::{BadUsage, unknown};
@@ -125,25 +123,12 @@ impl Exam {
     }
 
     fn hits(&self, finding: &Finding, root: &Path) -> Vec<Hit<'_>> {
-        let mut runs = Vec::from_iter(finding.occurrences.iter().cloned());
-        if runs.iter().all(|seen| seen.cpu_seconds.is_none()) {
-            // Earlier releases kept the further runs of a finding only as folders.
-            runs.extend(finding.runs().into_iter().filter_map(|folder| {
-                let run = evidence::of_run(&root.join(folder)).ok()?;
-                Some(Occurrence {
-                    case: None,
-                    own: run.failures.clone(),
-                    run,
-                    times: 1,
-                    folder: Some(folder.to_owned()),
-                    cpu_seconds: None,
-                })
-            }));
-        }
         let mut hits = Vec::new();
-        for Occurrence { run, own, folder, cpu_seconds, .. } in runs {
-            let folder = folder.map(|folder| root.join(folder));
-            let bugs = own.iter().flat_map(|failure| self.shown(failure, &run));
+        for occurrence in &finding.occurrences {
+            let (run, cpu_seconds) = (&occurrence.run, occurrence.run.cpu_seconds);
+            let folder = run.folder.as_ref().map(|folder| root.join(folder));
+            let bugs =
+                occurrence.signatures().flat_map(|failure| self.shown(failure, &run.evidence));
             hits.extend(
                 bugs.filter(|bug| bug.is_logged_in(folder.as_deref()))
                     .filter(|bug| bug.fits_history_of(folder.as_deref()))
@@ -156,19 +141,19 @@ impl Exam {
     fn mark(&self, Wanted { name, seed, .. }: &Wanted, search: &StoredSearch) -> Marks<'_> {
         let mut marks = Marks { seed: *seed, hits: Vec::new(), others: Vec::new() };
         for (number, finding) in (1..)
-            .zip(&search.state.judge.findings.0)
-            .filter(|(_, finding)| finding.accepted.is_none())
+            .zip(&search.state.evaluate().findings)
+            .filter(|(_, finding)| finding.accepted().is_none())
         {
             let mut hits = self.hits(finding, &search.night.path);
             let similar =
                 BTreeSet::from_iter(hits.iter().map(|hit| format!(", like {}", hit.bug.id)));
-            hits.retain(|hit| hit.bug.affected == *name && finding.counts());
+            hits.retain(|hit| hit.bug.affected == *name && finding.is_failure());
             if hits.is_empty() {
-                let page = search.night.path.join(bug_report::file(number, "md"));
+                let page = search.night.path.join(finding_file(number, "md"));
                 marks.others.push(format!(
                     "- {name}, seed {seed}: {} ({}{}): {}\n",
                     output::one_line(&finding.title()),
-                    finding.lead,
+                    finding.signature(),
                     String::from_iter(similar),
                     page.display()
                 ));

@@ -10,7 +10,7 @@ use anyhow::Context;
 use planted_bugs::benchmark::WOULD_ACT;
 use serde::{Deserialize, Serialize};
 
-use crate::night::trial::GeneratedCase;
+use crate::outcome::GeneratedCase;
 
 const FILE: &str = "observed-bugs.jsonl";
 

@@ -100,6 +100,10 @@ fn build(source: &Path, out: &Path) -> anyhow::Result<PathBuf> {
 
 /// The CPU seconds until the first finding.
 fn found_after(search: &StoredSearch) -> Option<f64> {
-    let findings = search.state.judge.findings.0.iter().filter(|finding| finding.counts());
-    findings.flat_map(|it| it.occurrences.iter()).filter_map(|it| it.cpu_seconds).reduce(f64::min)
+    let evaluation = search.state.evaluate();
+    let findings = evaluation.failures();
+    findings
+        .flat_map(|it| it.occurrences.iter())
+        .filter_map(|it| it.run.cpu_seconds)
+        .reduce(f64::min)
 }

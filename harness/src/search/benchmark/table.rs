@@ -52,7 +52,7 @@ fn time(measurement: &Measurement<'_>) -> String {
 mod tests {
     use super::super::Observation;
     use super::*;
-    use crate::night::trial::GeneratedCase;
+    use crate::outcome::GeneratedCase;
 
     #[test]
     fn a_bug_counts_if_most_seeds_find_it_and_a_run_that_fails_without_it_is_no_candidate() {

@@ -34,7 +34,7 @@ use super::plan::Technique;
 use super::sites::{Cause, Opening, Site, Sites, Timing, Window};
 use super::space::Space;
 use super::switches::Chooser;
-use crate::night::trial::GeneratedCase;
+use crate::outcome::GeneratedCase;
 use crate::run::prepare::resolved::ENDING_LEAD;
 use crate::run::spec::Ending;
 use crate::scenario::Step;

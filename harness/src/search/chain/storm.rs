@@ -9,6 +9,10 @@
 //!
 //! A storm has a few series of faults, and a series repeats one kind of fault, because many bugs need
 //! the same accident twice. All times are in failovers.
+//!
+//! A storm consists of ordinary steps, even for its slow links, so scenarios, experiments and
+//! `shrink` need no code for storms. A storm is not observed, because no injection point could be
+//! traced to one of its many faults.
 
 use std::ops::Range;
 use std::time::Duration;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::night::trial::GeneratedCase;
+use crate::outcome::GeneratedCase;
 use crate::run::combined;
 use crate::scenario::Step;
 use crate::search::chain::faults::OUTAGES;

@@ -9,7 +9,7 @@ use sealed::events::{self, Call, Event, Kind, Observed};
 
 use super::cause::{COMMANDS, SHORT};
 use super::{Cause, SITES_MAX, Site, Sites, Timing, key};
-use crate::night::trial::GeneratedCase;
+use crate::outcome::GeneratedCase;
 use crate::run::combined;
 use crate::run::prepare::resolved::ENDING_LEAD;
 use crate::scenario::{BegunStep, Step};

@@ -3,6 +3,10 @@
 //! A site is a function, or the pattern of a file operation, a log line or a role. The sites
 //! take turns for each [`Window`]: the surer its [`Cause`] and the less often it has had that window,
 //! the more likely it is drawn.
+//!
+//! A search repeats causes and not whole runs, because a run that repeats an earlier one up to a
+//! new fault spends most of its time on what is known. The search keeps the few faults and settings
+//! that led to a site, and puts them into a new fault schedule.
 
 mod cause;
 mod learning;

@@ -6,7 +6,7 @@ use rand_chacha::ChaCha8Rng;
 use super::{FEW_NODES, Options, Space, TIME_LIMIT, applied};
 use crate::explain::isolate::ExperimentSpace;
 use crate::failure::FaultsAndSettings;
-use crate::night::trial::GeneratedCase;
+use crate::outcome::GeneratedCase;
 use crate::run::RunSpec;
 use crate::search::switches::{Chooser, Kind, Offer, Pairs, Switches};
 use crate::usage::BadUsage;

@@ -4,8 +4,8 @@ use nemesis::fault::FAULTS;
 use systems::Adapter;
 
 use super::checklist::Checklist;
+use crate::evaluation::Untested;
 use crate::executor::machine::{Machine, MissingCapability};
-use crate::night::untested::Untested;
 use crate::run::prepare::fit::missing_fault;
 use crate::run::{RunSpec, World};
 
@@ -34,7 +34,7 @@ pub(super) fn check(
     for kind in FAULTS.iter().filter(|kind| can_run && missing_fault(system, kind).is_none()) {
         untested.check_fault(&machine, spec, kind);
     }
-    for (MissingCapability { reason, remedy }, names) in untested.by_lack(|_| true) {
+    for (MissingCapability { reason, remedy }, names) in untested.by_capability() {
         let names = names.join(", ");
         checklist.note("machine", &format!("{reason}, so it cannot test {names}; hint: {remedy}"));
     }

@@ -16,7 +16,7 @@ use systems::own_load::{FIRST, PlacedCommand, is_check};
 use super::checklist::{Checklist, Failure, Halted, TAIL_LINES};
 use super::trial::Trial;
 use crate::executor::controls::Observed;
-use crate::night::test_commands::{Work, is_driver};
+use crate::outcome::test_commands::{ProofOfWork, is_driver};
 use crate::run::logs::node_logs;
 
 /// An assertion must stay away so many times, because a driver may reach it only by chance.
@@ -107,7 +107,7 @@ impl Executor<'_> {
     fn run_until_it_works(
         &mut self,
         command: &PlacedCommand,
-        work: &mut Work,
+        work: &mut ProofOfWork,
     ) -> Result<Execution, String> {
         let folder = self.trial.folder.path();
         let files = [".", "-command-"].map(|rest| format!("{}{rest}", command.node));
@@ -203,7 +203,7 @@ pub(super) fn control(trial: &Trial) -> Result<Observed, String> {
     let mut executor = Executor::new(trial);
     let at_start = executor.assertions()?;
     let mut tried = Vec::new();
-    let mut work: BTreeMap<&str, Work> = BTreeMap::new();
+    let mut work: BTreeMap<&str, ProofOfWork> = BTreeMap::new();
     for command in &commands {
         let mut execution =
             executor.run_until_it_works(command, work.entry(name(command)).or_default())?;

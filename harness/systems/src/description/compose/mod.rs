@@ -6,6 +6,13 @@
 //!
 //! Invariant: every key of a file is in the table of `keys.rs`, and has the form that it says, or the file
 //! is refused. So the translation takes a default only for a key that is missing.
+//!
+//! A compose file is translated to a description with services, and each test command becomes an
+//! operation of a client. Searches, replays and shrinking therefore need no code for compose files.
+//!
+//! A command enters a live container through an agent that the launcher leaves there, so the faults
+//! of that node affect the command in real and simulated runs alike. The name server runs inside
+//! each container too, so that a partition cannot cut it off and a simulated run records it.
 
 mod forms;
 mod keys;

@@ -1,0 +1,52 @@
+//! The accepted findings as `hunt.json` and `record.json` store them. A stored campaign is evaluated
+//! again whenever it is read, and must then get the same result without the user's file.
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::{Accepted, Entry, Label};
+
+/// An [`Entry`] with the two properties that the user's file does not spell out.
+#[derive(Serialize, Deserialize)]
+struct StoredEntry {
+    entry: Entry,
+    is_documented: bool,
+    is_of_earlier_release: bool,
+}
+
+impl Serialize for Accepted {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.entries.iter().map(|entry| StoredEntry {
+            // The scenario is long, and has no part in deciding whether a failure is accepted.
+            entry: Entry { scenario: None, ..entry.clone() },
+            is_documented: entry.is_documented,
+            is_of_earlier_release: entry.released.is_some(),
+        }))
+    }
+}
+
+impl<'de> Deserialize<'de> for Accepted {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Accepted, D::Error> {
+        let entries =
+            Vec::<StoredEntry>::deserialize(deserializer)?.into_iter().map(|stored| Entry {
+                is_documented: stored.is_documented,
+                released: stored.is_of_earlier_release.then(Default::default),
+                ..stored.entry
+            });
+        Ok(Accepted { entries: entries.collect() })
+    }
+}
+
+impl Accepted {
+    /// Adds a placeholder for an entry of which an earlier release stored only the label. A placeholder
+    /// lists no failures. It only keeps the failures accepted that were stored with this label.
+    pub(crate) fn add_placeholder(&mut self, label: &Label) {
+        if !self.has_placeholder(label) {
+            let Label { title, issue } = label.clone();
+            self.entries.push(Entry { title, issue, ..Entry::default() });
+        }
+    }
+
+    pub(crate) fn has_placeholder(&self, label: &Label) -> bool {
+        self.entries.iter().any(|entry| entry.failures.is_empty() && entry.label() == *label)
+    }
+}

@@ -1,0 +1,137 @@
+//! Tests which failed runs end up in one finding.
+
+use std::sync::Arc;
+
+use super::*;
+use crate::failure::{FaultsAndSettings, Trigger};
+use crate::outcome::{Explanation, FailureId};
+
+/// A campaign whose runs had these faults and failures. Experiments have shown that each of the first
+/// `isolated` runs needs exactly what it had.
+pub(super) fn with_triggers(runs: &[(&[&str], &[&str])], isolated: usize) -> Campaign {
+    let mut campaign = campaign(runs.iter().map(|(had, failures)| outcome("a", had, failures)));
+    for (run, (had, _)) in campaign.journal.runs.iter().zip(runs).take(isolated) {
+        campaign.journal.explanations.push(Explanation {
+            about: FailureId { run: run.id, index: 0 },
+            trigger: Some(Trigger { needs: FaultsAndSettings::example(had), ..Trigger::default() }),
+            ..Explanation::default()
+        });
+    }
+    campaign
+}
+
+fn triggers(campaign: &Campaign) -> Vec<String> {
+    finished(campaign).findings.iter().filter_map(|it| it.describe_trigger()).collect()
+}
+
+fn follow_up(purpose: RunPurpose, failures: &[&str]) -> Arc<RunOutcome> {
+    Arc::new(RunOutcome { purpose, ..run(failures) })
+}
+
+#[test]
+fn a_run_without_the_needed_fault_gets_its_own_finding() {
+    let runs: [(&[&str], &[&str]); 2] = [(&["power-loss"], &[LOST]), (&["kill"], &[LOST])];
+    assert_eq!(triggers(&with_triggers(&runs, 0)).len(), 1);
+    assert_eq!(
+        triggers(&with_triggers(&runs, 1)),
+        ["needs a power loss", "has a trigger that is not isolated"]
+    );
+}
+
+#[test]
+fn a_run_without_the_needed_setting_refutes_it() {
+    let campaign = with_triggers(
+        &[(&["kill", "sync=off", "--fsync=off"], &[LOST]), (&["kill", "sync=on"], &[LOST])],
+        1,
+    );
+    assert_eq!(triggers(&campaign), ["needs a restart"]);
+    let trigger = finished(&campaign).findings.remove(0).trigger.unwrap();
+    assert_eq!(Vec::from_iter(trigger.untested), ["sync=off", "sync=on"]);
+}
+
+#[test]
+fn different_anomalies_are_one_finding_only_if_they_share_a_run_and_a_trigger() {
+    let count = |first: &[&str], had, failures, isolated| {
+        triggers(&with_triggers(&[(&["kill"], first), (&[had], &[failures])], isolated)).len()
+    };
+    assert_eq!([count(&[LOST, LOW], "kill", LOW, 2), count(&[LOST, LOW], "kill", LOW, 1)], [1, 2]);
+    assert_eq!([count(&[LOST, LOW], "pause", LOW, 2), count(&[LOST], "pause", LOST, 2)], [2, 2]);
+    assert_eq!(count(&[LOST], "kill", LOW, 2), 2);
+}
+
+#[test]
+fn one_crash_is_one_finding_with_its_mildest_trigger() {
+    let elsewhere = format!("{PANIC}, location = 'b.rs'");
+    let campaign = with_triggers(
+        &[(&["kill"], &[PANIC]), (&["pause"], &[PANIC]), (&["kill"], &[&elsewhere])],
+        3,
+    );
+    assert_eq!(triggers(&campaign), ["needs an outage", "needs a restart"]);
+}
+
+#[test]
+fn an_entry_takes_only_the_runs_with_its_faults_out_of_a_finding() {
+    let result = finished(&campaign([
+        outcome("a", &["kill"], &[STALE]),
+        outcome("a", &["pause"], &[STALE]),
+    ]));
+    assert_eq!(
+        Vec::from_iter(result.findings.iter().map(|it| (it.is_failure(), it.run_count()))),
+        [(false, 1), (true, 1)]
+    );
+}
+
+#[test]
+fn a_row_quotes_and_repeats_the_same_run() {
+    let mut campaign = with_triggers(&[(&["kill"], &[LOST]), (&["kill"], &[LOST])], 1);
+    let mut smaller =
+        RunOutcome { portable_command: "a much longer command".repeat(9), ..run(&[LOST]) };
+    smaller.failures[0].summary = "element 7 is lost".to_owned();
+    campaign.journal.explanations[0].smaller_run = Some(smaller.clone().into());
+    let item = finished(&campaign).items.remove(0);
+    assert_eq!(
+        (item.detail.unwrap(), item.command.unwrap()),
+        ("element 7 is lost".to_owned(), smaller.portable_command)
+    );
+}
+
+#[test]
+fn another_failure_in_an_experiment_counts_once_the_first_failure_is_accepted() {
+    let mut campaign = campaign([run(&[LOST]), run(&[])]);
+    let about = FailureId { run: campaign.journal.runs[0].id, index: 0 };
+    campaign.journal.runs.push(follow_up(RunPurpose::Experiment(about), &[PANIC]));
+    let [item] = &finished(&campaign).items[..] else {
+        panic!("the crash is listed with the lost write")
+    };
+    assert!(item.reasons.iter().any(|it| it.contains("vanished in an experiment")), "{item:?}");
+    campaign.accepted.entries.push(Entry::example(&["kill"], &[LOST]));
+    assert!(finished(&campaign).items[0].title.contains("vanished"));
+}
+
+#[test]
+fn a_repetition_that_stops_early_counts_only_if_it_fails() {
+    let mut campaign = campaign([run(&[LOST])]);
+    let of = campaign.journal.runs[0].id;
+    for (stops_early, failures) in
+        [(true, &[][..]), (true, &[LOST]), (false, &[]), (false, &[LOST])]
+    {
+        campaign.journal.runs.push(follow_up(RunPurpose::Repetition { of, stops_early }, failures));
+    }
+    assert_eq!(
+        finished(&campaign).findings[0].describe_frequency(),
+        "in 1 run, and in 2 of 3 repetitions"
+    );
+}
+
+#[test]
+fn a_failure_after_a_refused_call_needs_a_real_run_or_a_valid_run_with_that_call() {
+    let (mut failed, mut valid) = (run(&[PANIC]), run(&[]));
+    failed.failures[0].refused_calls.insert("futex of db".to_owned());
+    failed.observations.refused_calls.insert("futex of db".to_owned());
+    valid.observations.refused_calls.insert("futex of db".to_owned());
+    let check = RunPurpose::RealWorldCheck(FailureId { run: failed.id, index: 0 });
+    let with =
+        |other: Arc<RunOutcome>| code(&campaign([failed.clone(), RunOutcome::clone(&other)]));
+    assert_eq!([with(run(&[]).into()), with(valid.into())], [2, 1]);
+    assert_eq!([with(follow_up(check.clone(), &[])), with(follow_up(check, &[PANIC]))], [2, 1]);
+}

@@ -1,0 +1,183 @@
+//! Properties of the evaluation that must hold for random campaigns.
+
+use std::collections::BTreeSet;
+
+use rand::seq::{IndexedRandom, SliceRandom};
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use super::*;
+use crate::failure::{FaultsAndSettings, Signature, Trigger};
+use crate::outcome::{Explanation, FailureId};
+
+const SEEDS: u64 = 300;
+const FAULTS: [&str; 4] = ["pause", "kill", "power-loss", "sync=off"];
+const FAILURES: [&str; 8] =
+    [PANIC, LOST, LOW, DOWN, STALE, READ_ONLY, "check = 'start'", "check = 'progress'"];
+
+fn some_of<'a>(rng: &mut ChaCha8Rng, all: &[&'a str], chance: f64) -> Vec<&'a str> {
+    all.iter().copied().filter(|_| rng.random_bool(chance)).collect()
+}
+
+/// A run with any purpose. A follow-up run is about one of the `earlier` runs.
+fn random_run(rng: &mut ChaCha8Rng, earlier: &[RunOutcome], failures: &[&str]) -> RunOutcome {
+    let case = *["a", "b", "c"].choose(rng).unwrap();
+    let mut run = outcome(case, &some_of(rng, &FAULTS, 0.6), failures);
+    let about =
+        FailureId { run: earlier.choose(rng).map(|it| it.id).unwrap_or_default(), index: 0 };
+    run.purpose = match rng.random_range(0..12) {
+        0 => RunPurpose::Experiment(about),
+        1 => RunPurpose::RealWorldCheck(about),
+        2 => RunPurpose::Repetition { of: about.run, stops_early: rng.random() },
+        3 => RunPurpose::Preflight,
+        4..7 => RunPurpose::Generated,
+        _ => run.purpose,
+    };
+    if rng.random_bool(0.1) {
+        let kind =
+            *[InconclusiveKind::NothingTested, InconclusiveKind::Undecided].choose(rng).unwrap();
+        let check = ["faults", "harness", "usage"].choose(rng).unwrap();
+        run.evidence.inconclusive.push(InconclusiveCheck::new(
+            kind,
+            check,
+            format!("reason {}", run.id.0),
+        ));
+    }
+    // Shards run at the same time, so times can be equal.
+    (run.ended_after, run.is_sealed, run.was_cut_short) =
+        (rng.random_range(0..9).into(), rng.random(), rng.random());
+    run
+}
+
+fn random_campaign(rng: &mut ChaCha8Rng) -> Campaign {
+    let chance = *[0.0, 0.02, 0.2].choose(rng).unwrap();
+    let mut runs = Vec::new();
+    for _ in 0..rng.random_range(1..14) {
+        let failures = some_of(rng, &FAILURES, chance);
+        runs.push(random_run(rng, &runs, &failures));
+    }
+    let mut campaign = campaign(runs);
+    for run in campaign.journal.runs.iter().filter(|run| !run.failures.is_empty()) {
+        for revision in 0..rng.random_range(0..3) {
+            let needs = FaultsAndSettings::example(&some_of(rng, &FAULTS, 0.3));
+            let trigger = rng.random_bool(0.7).then(|| Trigger { needs, ..Trigger::default() });
+            let about = FailureId { run: run.id, index: 0 };
+            campaign.journal.explanations.push(Explanation {
+                about,
+                revision,
+                trigger,
+                ..Explanation::default()
+            });
+        }
+    }
+    campaign
+}
+
+#[test]
+fn the_result_does_not_depend_on_the_order_of_the_runs_or_on_their_shards() {
+    let mut codes = BTreeSet::new();
+    for seed in 0..SEEDS {
+        let rng = &mut ChaCha8Rng::seed_from_u64(seed);
+        let whole = random_campaign(rng);
+        let mut shards = vec![campaign([]); rng.random_range(1..4)];
+        let (mut journal, count) = (whole.journal.clone(), shards.len());
+        journal.runs.shuffle(rng);
+        journal.explanations.shuffle(rng);
+        journal
+            .runs
+            .into_iter()
+            .for_each(|it| shards[rng.random_range(0..count)].journal.runs.push(it));
+        journal
+            .explanations
+            .into_iter()
+            .for_each(|it| shards[rng.random_range(0..count)].journal.explanations.push(it));
+        let mut merged = Campaign::default();
+        for shard in shards {
+            merged.append(serde_json::from_str(&serde_json::to_string(&shard).unwrap()).unwrap());
+        }
+        let [whole, merged] = [whole, merged].map(|it| finished(&it));
+        assert_eq!(
+            format!("{:?} {:?}", whole.items, whole.notes),
+            format!("{:?} {:?}", merged.items, merged.notes),
+            "seed {seed}"
+        );
+        codes.insert(whole.tally().exit_code());
+    }
+    assert!(codes.is_superset(&[0, 1, 2, 3].into()), "the campaigns must be varied: {codes:?}");
+}
+
+#[test]
+fn a_run_with_an_unaccepted_failure_never_leaves_exit_code_0() {
+    let mut spoiled_passes = 0;
+    for seed in 0..SEEDS {
+        let rng = &mut ChaCha8Rng::seed_from_u64(seed);
+        let mut campaign = random_campaign(rng);
+        let earlier =
+            Vec::from_iter(campaign.journal.runs.iter().map(|run| RunOutcome::clone(run)));
+        let mut failures = some_of(rng, &[STALE, READ_ONLY], 0.3);
+        failures.push(
+            [PANIC, LOST, DOWN, "check = 'start'", "check = 'progress'"].choose(rng).unwrap(),
+        );
+        spoiled_passes += u32::from(code(&campaign) == 0);
+        campaign.journal.runs.push(random_run(rng, &earlier, &failures).into());
+        assert_ne!(code(&campaign), 0, "seed {seed}");
+    }
+    assert!(
+        spoiled_passes > 50,
+        "only {spoiled_passes} campaigns passed before the failure was added"
+    );
+}
+
+#[test]
+fn an_entry_changes_only_the_failures_that_it_matches() {
+    let suppressed = |campaign: &Campaign| -> BTreeSet<(RunId, Signature)> {
+        let all = finished(campaign).suppressed;
+        all.iter()
+            .flat_map(|it| it.signatures().map(|failure| (it.run.id, failure.clone())))
+            .collect()
+    };
+    let mut matched = 0;
+    for seed in 0..SEEDS {
+        let rng = &mut ChaCha8Rng::seed_from_u64(seed);
+        let before = random_campaign(rng);
+        let failure = *[PANIC, DOWN].choose(rng).unwrap();
+        let entry = Entry { title: "new".to_owned(), ..Entry::example(&["kill"], &[failure]) };
+        let mut after = before.clone();
+        after.accepted.entries.push(entry.clone());
+
+        let mut expected = suppressed(&before);
+        let with_fault = before
+            .journal
+            .runs
+            .iter()
+            .filter(|run| run.evidence.conditions.had.meet(&entry.needs()));
+        let new = with_fault.filter(|run| run.evidence.failures.contains(&entry.failures[0]));
+        let new = Vec::from_iter(new.map(|run| (run.id, entry.failures[0].clone())));
+        matched += new.len();
+        if new.is_empty() {
+            assert_eq!(
+                format!("{:?}", finished(&before).items),
+                format!("{:?}", finished(&after).items),
+                "seed {seed}"
+            );
+        }
+        expected.extend(new);
+        assert_eq!(suppressed(&after), expected, "seed {seed}");
+        // Every other failure of a test is still in a row of the table.
+        let items = finished(&after).items;
+        for run in after.journal.runs.iter().filter(|run| !run.purpose.is_follow_up()) {
+            for failure in run
+                .evidence
+                .failures
+                .iter()
+                .filter(|it| !expected.contains(&(run.id, (*it).clone())))
+            {
+                assert!(
+                    items.iter().any(|item| item.failures.contains(failure)),
+                    "seed {seed}: {failure}"
+                );
+            }
+        }
+    }
+    assert!(matched > 50, "the entries matched only {matched} failures");
+}

@@ -1,0 +1,123 @@
+//! Groups the occurrences of all runs of a campaign into findings. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::profile::Profile;
+use super::{Finding, Occurrence};
+use crate::failure::Signature;
+use crate::outcome::{Explanation, FailureId, RunOutcome, RunPurpose};
+
+/// The occurrences that will become one finding.
+pub(super) struct OccurrenceGroup {
+    pub(super) profile: Profile,
+    pub(super) occurrences: Vec<Occurrence>,
+}
+
+/// The inputs of a finding besides its occurrences.
+pub(super) struct FindingContext<'a> {
+    /// The latest explanation of each failure that has one.
+    pub(super) explanations: BTreeMap<FailureId, &'a Explanation>,
+    /// All repetitions, experiments and real-world checks, also those that passed.
+    pub(super) follow_ups: Vec<&'a RunOutcome>,
+    /// System calls that the simulation refused in valid runs, and that the system thus tolerates.
+    pub(super) harmless_refusals: &'a BTreeSet<String>,
+}
+
+/// Returns the findings in the order of their first runs. `runs` and `occurrences` must be sorted by
+/// time. Every failure that is not accepted ends up in a finding that is not accepted.
+pub(crate) fn group_into_findings(
+    runs: &[&Arc<RunOutcome>],
+    occurrences: Vec<Occurrence>,
+    explanations: &[Explanation],
+    harmless_refusals: &BTreeSet<String>,
+) -> Vec<Finding> {
+    let mut explanations = Vec::from_iter(explanations);
+    explanations.sort_by_key(|explanation| explanation.revision);
+    let context = FindingContext {
+        explanations: explanations.into_iter().map(|it| (it.about, it)).collect(),
+        follow_ups: runs
+            .iter()
+            .filter(|run| run.purpose.is_follow_up())
+            .map(|run| &***run)
+            .collect(),
+        harmless_refusals,
+    };
+    let (explained, rest): (Vec<_>, Vec<_>) =
+        occurrences.into_iter().partition(|it| context.explanations.contains_key(&it.id()));
+    let (of_follow_ups, of_tests): (Vec<_>, Vec<_>) =
+        rest.into_iter().partition(|it| it.run.purpose.is_follow_up());
+
+    // The explained failures come first, because their triggers decide where the other runs belong.
+    let mut groups = Vec::from_iter(explained.into_iter().map(|it| context.group_of(it)));
+    groups.sort_by_key(|group| group.profile.needs.is_none());
+    of_tests.into_iter().for_each(|it| add_group(&mut groups, context.group_of(it)));
+
+    // Experiments on different runs may have arrived at the same trigger.
+    let mut joined = Vec::new();
+    groups.into_iter().for_each(|group| add_group(&mut joined, group));
+    let mut findings =
+        Vec::from_iter(joined.into_iter().map(|group| Finding::new(group, &context)));
+
+    let mut unrelated = Vec::new();
+    for occurrence in of_follow_ups.into_iter().filter(|it| it.accepted.is_none()) {
+        if !attach_to_known_finding(&mut findings, &occurrence) {
+            add_group(&mut unrelated, context.group_of(occurrence));
+        }
+    }
+    findings.extend(unrelated.into_iter().map(|group| Finding::new(group, &context)));
+    findings.sort_by(|one, other| one.found_after().total_cmp(&other.found_after()));
+    findings
+}
+
+impl FindingContext<'_> {
+    fn group_of(&self, occurrence: Occurrence) -> OccurrenceGroup {
+        let trigger = self.explanations.get(&occurrence.id()).and_then(|it| it.trigger.as_ref());
+        OccurrenceGroup {
+            profile: Profile::new(&occurrence, trigger),
+            occurrences: vec![occurrence],
+        }
+    }
+}
+
+/// Adds `new` to the first group that it belongs with, or else as a group of its own.
+fn add_group(groups: &mut Vec<OccurrenceGroup>, new: OccurrenceGroup) {
+    match groups.iter_mut().find(|known| known.profile.belongs_with(&new.profile)) {
+        Some(known) => {
+            known.profile.add(new.profile);
+            known.occurrences.extend(new.occurrences);
+        }
+        None => groups.push(new),
+    }
+}
+
+/// Returns whether the failure of a follow-up run needs no finding of its own. Such a run provokes a
+/// known defect on purpose, so another failure in it is probably a symptom of that defect.
+fn attach_to_known_finding(findings: &mut [Finding], occurrence: &Occurrence) -> bool {
+    let failure = &occurrence.primary().signature;
+    if findings.iter().any(|known| known.accepted().is_none() && known.profile.includes(failure)) {
+        return true;
+    }
+    let is_followed_up = |finding: &Finding| match occurrence.run.purpose {
+        RunPurpose::Repetition { of, .. } => finding.example.run.id == of,
+        RunPurpose::Experiment(about) | RunPurpose::RealWorldCheck(about) => {
+            finding.contains(about)
+        }
+        _ => false,
+    };
+    // An accepted finding must not hide the failure, and neither must a crash hide wrong data.
+    let can_list_it = |finding: &Finding| {
+        finding.is_failure()
+            && (!failure.is_wrong_data()
+                || finding.profile.failures.iter().any(Signature::is_wrong_data))
+    };
+    let Some(finding) = findings.iter_mut().find(|it| can_list_it(it) && is_followed_up(it)) else {
+        return false;
+    };
+    let folder = finding
+        .other_failures
+        .entry(format!("{} in an experiment", failure.in_any_workload()))
+        .or_default();
+    *folder = folder.take().or_else(|| occurrence.run.folder.clone());
+    true
+}

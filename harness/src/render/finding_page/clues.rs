@@ -1,0 +1,223 @@
+//! Collects the context of a failure for its bug report: log lines of the nodes, the last client
+//! error, and the changes of leader.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use logs::pattern::pattern;
+use report::log_text::log_text;
+use report::node_log::{self, Level, LineKind, LogLine};
+use report::recorded_run::RecordedRun;
+use report::words;
+use workloads::history::{Event, EventKind};
+
+use super::service_clues;
+use crate::failure::{CRASH, Failure};
+use crate::outcome::UsualLines;
+use crate::run::logs::node_logs;
+
+/// Maximum number of distinct lines to show from the end of a node's log.
+const LAST_MAX: usize = 6;
+/// Maximum number of lines in an excerpt of rare log lines.
+const RARE_MAX: usize = 5;
+/// Maximum number of leader changes to list.
+const CHANGES_MAX: usize = 8;
+/// Number of log lines to show before a crash message, unless a stack trace begins earlier.
+const BEFORE_CRASH: usize = 3;
+/// Maximum number of characters to show of a log line or an error.
+const LINE_MAX: usize = 240;
+
+/// A few lines of a log, with a heading, for a bug report.
+pub(super) struct Excerpt {
+    pub(super) heading: String,
+    pub(super) lines: Vec<String>,
+    /// The position in `lines` of the line to highlight.
+    pub(super) marked: Option<usize>,
+}
+
+/// What the nodes and the clients reported around a failure.
+pub(super) struct FailureContext {
+    /// The output of a failed test command, the log of the affected node, and unusual log lines.
+    pub(super) logs: Vec<Excerpt>,
+    /// The last error that a client got, with its operation, node and time.
+    pub(super) client_error: Option<String>,
+    /// The last leader changes before the failure, one line each.
+    pub(super) leaders: Vec<String>,
+}
+
+impl FailureContext {
+    pub(super) fn new(
+        folder: &Path,
+        run: &RecordedRun,
+        failure: &Failure,
+        usual: &UsualLines,
+    ) -> FailureContext {
+        let end = failure.span.as_ref().map_or(run.facts.end, |span| span.end);
+        let kinds = node_log::kinds(folder, &run.facts, end);
+        let begun =
+            run.faults.iter().filter(|fault| fault.installed_time.is_some_and(|time| time <= end));
+        let targets = begun
+            .max_by_key(|fault| fault.installed_time)
+            .into_iter()
+            .flat_map(|fault| &fault.targets);
+        let concerned: Vec<String> =
+            failure.node.iter().chain(targets).map(ToString::to_string).collect();
+        // Among several services, the target of the last fault says little.
+        let has_services = run.info.services().is_some();
+        let node = concerned.first().filter(|_| failure.node.is_some() || !has_services);
+        let last = node.and_then(|node| match failure.check.name.as_str() {
+            CRASH => at_crash(folder, node, failure).or_else(|| end_of_log(folder, node)),
+            _ => last_lines(&kinds, node)
+                .or_else(|| failure.span.is_none().then(|| end_of_log(folder, node))?),
+        });
+        let further = match has_services {
+            true => service_clues::unusual_lines(
+                folder,
+                run,
+                &node_log::of_run(folder, &run.facts),
+                end,
+            ),
+            false => unusual_lines(&kinds, &concerned, usual, last.as_ref()),
+        };
+        FailureContext {
+            logs: service_clues::command_output(folder, failure)
+                .into_iter()
+                .chain(last)
+                .chain(further)
+                .collect(),
+            client_error: client_error(run, node, failure),
+            leaders: leaders(run, end),
+        }
+    }
+}
+
+/// The excerpt of the log of `node` around the message of `crash`, including the stack trace.
+fn at_crash(folder: &Path, node: &str, crash: &Failure) -> Option<Excerpt> {
+    let mut lines = node_logs::excerpt(folder, crash)?;
+    let quoted =
+        lines.iter().position(|line| node_logs::quotes(crash.sentence(), line)).unwrap_or(0);
+    let traceback = lines[..quoted].iter().rposition(|line| line.starts_with("Traceback"));
+    let is_in_stack = quoted > 0 && lines[quoted - 1].starts_with(char::is_whitespace);
+    let first =
+        traceback.unwrap_or(if is_in_stack { 0 } else { quoted.saturating_sub(BEFORE_CRASH) });
+    lines.drain(..first);
+    Some(Excerpt {
+        heading: format!("The log of {node} at its failure"),
+        lines,
+        marked: Some(quoted - first),
+    })
+}
+
+fn end_of_log(folder: &Path, node: &str) -> Option<Excerpt> {
+    let tail = node_logs::tail(&folder.join("nodes").join(node).join("log"), 2 * LAST_MAX);
+    let lines: Vec<String> =
+        tail.lines().map(|line| words::shorten(&log_text(line), LINE_MAX)).collect();
+    let marked = Some(lines.len().checked_sub(1)?);
+    Some(Excerpt { heading: format!("The last lines of {node}"), lines, marked })
+}
+
+/// The last lines that `node` logged before the failure. A repeated line is shown once with its
+/// count, so that it does not crowd out the others.
+fn last_lines(kinds: &[LineKind], node: &str) -> Option<Excerpt> {
+    let own = Vec::from_iter(kinds.iter().filter(|kind| kind.last.node == node));
+    let last = own.rchunks(LAST_MAX).next()?;
+    let shown = |kind: &&LineKind| {
+        format!("{}  {}{}", words::moment(kind.last.time), kind.last.text, repeats(kind.times))
+    };
+    Some(Excerpt {
+        heading: format!("The last lines of {node}"),
+        lines: last.iter().map(shown).collect(),
+        marked: last.iter().rposition(|kind| kind.last.level == Level::Error),
+    })
+}
+
+fn repeats(times: u64) -> String {
+    if times > 1 { format!("  [{times} such lines]") } else { String::new() }
+}
+
+/// Up to two excerpts: the log lines that no valid run had, and the rarest other lines that are not
+/// already `shown`. Severe lines are preferred.
+fn unusual_lines(
+    kinds: &[LineKind],
+    concerned: &[String],
+    usual: &UsualLines,
+    shown: Option<&Excerpt>,
+) -> Vec<Excerpt> {
+    let mut joined: BTreeMap<String, (&LogLine, u64)> = BTreeMap::new();
+    for kind in kinds {
+        let (first, times) = joined.entry(pattern(&kind.first.text)).or_insert((&kind.first, 0));
+        *first = std::cmp::min_by_key(*first, &kind.first, |line| line.time);
+        *times += kind.times;
+    }
+    let mut all = Vec::from_iter(joined.into_values());
+    all.sort_by_cached_key(|(line, times)| {
+        let is_elsewhere = !concerned.contains(&line.node);
+        (Reverse(line.level), usual.runs_with(&line.text), *times, is_elsewhere, Reverse(line.time))
+    });
+    let (new, mut rare): (Vec<_>, Vec<_>) =
+        all.into_iter().partition(|(line, _)| usual.runs_with(&line.text) == Some(0));
+    rare.retain(|(line, _)| {
+        !shown.iter().flat_map(|shown| &shown.lines).any(|other| other.contains(line.text.trim()))
+    });
+    let excerpt = |(heading, mut lines): (String, Vec<(&LogLine, u64)>)| {
+        lines.truncate(RARE_MAX);
+        lines.sort_by_key(|(line, _)| line.time);
+        let text = |(line, times): &(&LogLine, u64)| {
+            format!("{}  {}  {}{}", words::moment(line.time), line.node, line.text, repeats(*times))
+        };
+        (!lines.is_empty()).then(|| Excerpt {
+            heading,
+            lines: lines.iter().map(text).collect(),
+            marked: lines.iter().rposition(|(line, _)| line.level == Level::Error),
+        })
+    };
+    let lacked = format!("Log lines that {} did not have", words::counted(usual.runs, "valid run"));
+    [(lacked, new), ("Rare log lines before it".to_owned(), rare)]
+        .into_iter()
+        .filter_map(excerpt)
+        .collect()
+}
+
+/// Lists the last changes, up to the time `end`, in which nodes claimed to be leader. Empty for a
+/// system without a single leader.
+fn leaders(run: &RecordedRun, end: u64) -> Vec<String> {
+    let samples = run.facts.roles.iter().filter(|sample| sample.time <= end);
+    let mut changes = Vec::from_iter(samples.map(|sample| {
+        let leading = sample.nodes.iter().filter(|(_, role)| role.leads());
+        (sample.time, Vec::from_iter(leading.map(|(node, _)| node.to_string())))
+    }));
+    changes.dedup_by(|later, earlier| later.1 == earlier.1);
+    if changes.first().is_none_or(|(_, nodes)| nodes.len() != 1 || run.info.nodes == 1) {
+        return Vec::new();
+    }
+    let line = |(time, nodes): &(u64, Vec<String>)| {
+        let nodes = if nodes.is_empty() { "none".to_owned() } else { words::list(nodes) };
+        format!("from {}: {nodes}", words::moment(*time))
+    };
+    changes[changes.len().saturating_sub(CHANGES_MAX)..].iter().map(line).collect()
+}
+
+/// Describes the last client error on `node`, or on any node if that is `None`. For a wrong answer,
+/// only errors up to that answer count; a crash causes its errors afterwards. A refused `cas` is
+/// not an error.
+fn client_error(run: &RecordedRun, node: Option<&String>, failure: &Failure) -> Option<String> {
+    let wrong = failure.span.as_ref().filter(|_| !failure.operations().is_empty());
+    let end = wrong.map_or(u64::MAX, |span| span.end);
+    let errors = || {
+        run.events
+            .iter()
+            .rev()
+            .filter(|event| event.time <= end && event.error.is_some() && event.node.is_some())
+    };
+    let is_refused_cas = |event: &&Event| event.f == "cas" && event.kind == EventKind::Fail;
+    let mut errors = errors().filter(|event| !is_refused_cas(event));
+    let event = errors.find(|event| node.is_none_or(|node| event.node.as_deref() == Some(node)))?;
+    let error = words::shorten(event.error.as_deref()?, LINE_MAX);
+    Some(format!(
+        "{} on {} at {}: {error}",
+        event.f,
+        event.node.as_deref()?,
+        words::moment(event.time)
+    ))
+}

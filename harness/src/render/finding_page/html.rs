@@ -1,0 +1,115 @@
+//! Renders the HTML page of a finding, `findings/N.html`.
+
+use maud::{Markup, html};
+use report::html::{cause, event_list, picture, words_apart};
+use report::words;
+
+use super::clues::Excerpt;
+use super::{BugReport, ShownRun};
+use crate::render::page::{page, report_link};
+
+/// Maximum number of stack frames at the top of the page.
+const FRAMES_MAX: usize = 5;
+
+pub(super) fn render(report: &BugReport<'_>) -> String {
+    let body = html! {
+        header.hero.finding {
+            p.run { "Breakwater finding " (report.number) " in " (report.system) }
+            h1 { (report.finding.title()) }
+            div.command { code { (words_apart(&report.command(report.scenario_file.as_deref()))) } }
+            @for remark in report.remarks() { div.callout { (remark) } }
+        }
+        (first_screen(report))
+        (details(report))
+        (cause(&report.trace))
+        @if !report.rare.is_empty() {
+            section { h2 { "Rare code in this run" } (event_list(&report.rare)) }
+        }
+        (reproduction(report))
+    };
+    page(&report.title(), body, &format!("Breakwater {}", crate::host::version()))
+}
+
+fn first_screen(report: &BugReport<'_>) -> Markup {
+    let Some(run) = &report.run else { return html! {} };
+    let drawing = picture(&run.failure.check, &run.results.fault_windows);
+    html! {
+        section.first {
+            @if drawing.0.is_empty() {
+                p.lead { (report.shown.summary) }
+            } @else {
+                p.lead { (report.conclusion()) }
+                (drawing)
+            }
+            div.clues {
+                div { (faults(report, run)) }
+                div { @for excerpt in &run.clues.logs { (log(excerpt)) } }
+            }
+        }
+    }
+}
+
+fn faults(report: &BugReport<'_>, run: &ShownRun) -> Markup {
+    let faults = run.faults();
+    html! {
+        h3 { "Faults" }
+        @if !faults.is_empty() || report.finding.needs().is_some() { p { (report.needs()) } } @else { p { "None." } }
+        ul.plain { @for fault in &faults { li { (fault) } } }
+        @if !run.clues.leaders.is_empty() {
+            h3 { "Leaders" }
+            p { (run.clues.leaders.join("; ")) }
+        }
+        @if let Some(struck) = report.last_stack() {
+            h3 { "The stack at the fault of " (words::moment(struck.time)) }
+            ol.frames { @for name in struck.stack.iter().take(FRAMES_MAX) { li { code { (words::shorten(name, 160)) } } } }
+        }
+        @if let Some(error) = &run.clues.client_error {
+            h3 { "The client's last error" }
+            p { (error) }
+        }
+    }
+}
+
+fn log(Excerpt { heading, lines, marked }: &Excerpt) -> Markup {
+    html! {
+        h3 { (heading) }
+        pre.lines { @for (position, line) in lines.iter().enumerate() {
+            span.marked[*marked == Some(position)] { (line) "\n" }
+        } }
+    }
+}
+
+fn details(report: &BugReport<'_>) -> Markup {
+    let shown = report.shown;
+    html! {
+        section {
+            h2 { "Guarantee" }
+            p { (report.shown.guarantee) }
+            h3 { "Observation" }
+            p { (shown.summary) }
+            @if !shown.operations.is_empty() {
+                div.scroll { pre { @for operation in &shown.operations { (operation.trim()) "\n" } } }
+            }
+            @if !shown.explanation.is_empty() { ol.explanation { @for step in &shown.explanation { li { (step) } } } }
+            @if !report.finding.other_failures.is_empty() {
+                h3 { "Other symptoms" }
+                ul.plain { @for symptom in report.finding.other_failures.keys() { li { (symptom) } } }
+            }
+            dl.values { @for fact in &report.facts { div { dt { (fact.name) } dd { (fact.value) } } } }
+        }
+    }
+}
+
+fn reproduction(report: &BugReport<'_>) -> Markup {
+    html! {
+        section {
+            h2 { "Reproduction" }
+            p { (report.instructions()) }
+            div.command { code { (words_apart(&report.command(None))) } }
+            @if let Some(run) = &report.run { div.scroll { pre { (run.scenario_text()) } } }
+            @if let Some(folder) = &report.finding.smallest.run.folder {
+                p.note { a href={ "." (report_link(folder)) } { "The report of the run" } " has its history and all logs." }
+            }
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! Renders `findings/N.md`, the text of a finding for an issue tracker.
+
+use report::trace::{Contrast, LOSSES, Row};
+use report::words;
+
+use super::{BugReport, sketch};
+use crate::render::markdown::JobSummary;
+
+/// Number of calling functions to show for each traced event.
+const CALLERS: usize = 3;
+
+pub(super) fn render(report: &BugReport<'_>) -> JobSummary {
+    let mut text = JobSummary::new(&report.title());
+    report.remarks().iter().for_each(|remark| text.paragraph(remark));
+    let shown = report.shown;
+    text.paragraph(&report.conclusion());
+    if let Some(run) = &report.run {
+        let picture = sketch::lines(&run.failure, &run.results.fault_windows);
+        if !picture.is_empty() {
+            text.code(&picture.join("\n"));
+        }
+        text.heading("Faults");
+        text.paragraph(&report.needs());
+        let faults = run.faults();
+        text.code(&if faults.is_empty() { "none".to_owned() } else { faults.join("\n") });
+        block(&mut text, "Leaders", &run.clues.leaders);
+        run.clues.logs.iter().for_each(|log| block(&mut text, &log.heading, &log.lines));
+        block(&mut text, "The client's last error", run.clues.client_error.as_slice());
+    }
+    block(
+        &mut text,
+        "Other symptoms",
+        &Vec::from_iter(report.finding.other_failures.keys().cloned()),
+    );
+    block(&mut text, "Command", &[report.command(None)]);
+    add_trace(&mut text, report);
+
+    block(&mut text, "Guarantee", std::slice::from_ref(&report.shown.guarantee));
+    let operations = shown.operations.iter().map(|operation| operation.trim().to_owned());
+    let steps = (1..).zip(&shown.explanation).map(|(number, step)| format!("{number}. {step}"));
+    let observation: Vec<String> =
+        [shown.summary.clone()].into_iter().chain(operations).chain(steps).collect();
+    block(&mut text, "Observation", &observation);
+    let facts = report.facts.iter().map(|fact| format!("{:<9} {}", fact.name, fact.value));
+    block(&mut text, "Version and settings", &facts.collect::<Vec<_>>());
+    text.heading("Reproduction");
+    text.paragraph(&report.instructions());
+    report.run.iter().for_each(|run| text.code(&run.scenario_text()));
+    text
+}
+
+fn add_trace(text: &mut JobSummary, BugReport { trace, .. }: &BugReport<'_>) {
+    let lines = |rows: &[Row]| rows.iter().map(|row| row.line(CALLERS)).collect::<Vec<_>>();
+    for strike in &trace.strikes {
+        let heading = format!("The stack at the fault of {}", words::moment(strike.fault.time));
+        block(text, &heading, &strike.fault.stack);
+        if let Some((outcome, next)) = &strike.without {
+            let heading = format!(
+                "The node's next file operations without that fault (that run is {outcome})"
+            );
+            block(text, &heading, &lines(next));
+        }
+    }
+    block(text, LOSSES, &lines(&trace.losses));
+    for (heading, rows) in trace.contrast.iter().flat_map(Contrast::lists) {
+        block(text, &heading, &lines(rows));
+    }
+}
+
+/// Adds lines under a heading, unless there are none.
+fn block(text: &mut JobSummary, heading: &str, lines: &[String]) {
+    if !lines.is_empty() {
+        text.heading(heading);
+        text.code(&lines.join("\n"));
+    }
+}

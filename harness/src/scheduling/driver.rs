@@ -1,0 +1,261 @@
+//! Executes the runs of a campaign, and records the outcome of each one.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use super::follow_ups::{Deadlines, FollowUps};
+use super::read_outcome::{FinishedRun, read_outcome};
+use super::recorder::Recorder;
+use super::{PlannedRun, RunFeedback, RunPlan, RunSource};
+use crate::evaluation::{Campaign, Evaluation};
+use crate::executor::child_runs::ChildRuns;
+use crate::executor::jobs::{EndedJob, JobLimits, RETRIES_MAX, execute, expected};
+use crate::explain::isolate::ExperimentSpace;
+use crate::outcome::{RunId, RunOutcome, RunPurpose};
+use crate::render::finding_page::FindingPages;
+
+/// Default time that runs may continue after the budget is used up, before they are stopped.
+pub(crate) const GRACE: Duration = Duration::from_secs(30);
+/// Minimum time for explaining the findings, unless the user passes `--explain-budget`.
+pub(crate) const EXPLAINING_MIN: Duration = Duration::from_secs(60);
+/// Retries and real-world checks decide the exit code, so they get extra time after the budget: that
+/// of this many runs, and at least [`DECIDING_MIN`].
+const DECIDING_RUNS: u32 = 8;
+/// Minimum time after the budget for retries and real-world checks.
+pub(crate) const DECIDING_MIN: Duration = Duration::from_secs(300);
+/// Time after [`Driver::finish_by`] at which the last experiments and explanations are killed.
+const OVERSHOOT: Duration = Duration::from_secs(5);
+/// Maximum number of extra runs to get a test command executed. Each run executes only one of several
+/// final checks, chosen at random.
+const COMMAND_RETRIES_MAX: u32 = 24;
+
+/// Executes the phases of a campaign. A command calls [`Driver::run`], [`Driver::retry_inconclusive`],
+/// [`Driver::explain`] and the others in the order that it needs, and [`Driver::finish`] last.
+pub(crate) struct Driver<'a> {
+    pub(super) runs: &'a ChildRuns,
+    pub(super) recorder: Recorder,
+    follow_ups: FollowUps,
+    pages: FindingPages,
+    /// The plans of the runs that were handed out and have not ended, by [`Job::slot`](crate::executor::jobs::Job).
+    plans: BTreeMap<String, RunPlan>,
+    /// The failed runs by name and seed. The executor repeats a suite's failed runs by itself, and such
+    /// a repetition is recognised by these two values.
+    failed_runs: BTreeMap<(String, u64), RunId>,
+    /// Number of concurrent runs for retries, experiments and explanations.
+    pub(crate) jobs: usize,
+    grace: Duration,
+    /// The longest expected duration of any run so far.
+    longest_run: Duration,
+    /// The time by which all retries, experiments and explanations must end, if there is one.
+    pub(crate) finish_by: Option<Instant>,
+}
+
+impl<'a> Driver<'a> {
+    /// Continues `campaign` in the folder `root`. `announce` prints the news about findings.
+    pub(crate) fn new(
+        runs: &'a ChildRuns,
+        root: &Path,
+        campaign: Campaign,
+        announce: fn(&str),
+    ) -> Driver<'a> {
+        Driver {
+            runs,
+            recorder: Recorder::new(root, campaign, announce),
+            follow_ups: FollowUps::new(root),
+            pages: FindingPages::default(),
+            plans: BTreeMap::new(),
+            failed_runs: BTreeMap::new(),
+            jobs: 1,
+            grace: GRACE,
+            longest_run: Duration::ZERO,
+            finish_by: None,
+        }
+    }
+
+    /// Lets experiments vary the runs of each named system within its [`ExperimentSpace`].
+    pub(crate) fn allow_experiments(&mut self, spaces: BTreeMap<&'static str, ExperimentSpace>) {
+        self.follow_ups.spaces = spaces;
+    }
+
+    /// The result of all runs so far.
+    pub(crate) fn evaluation(&mut self) -> &Evaluation {
+        self.recorder.evaluate();
+        &self.recorder.evaluation
+    }
+
+    /// Records runs that the caller has executed itself, such as preflight runs.
+    pub(crate) fn record(&mut self, outcomes: Vec<RunOutcome>) {
+        outcomes.into_iter().for_each(|outcome| drop(self.recorder.record(outcome)));
+    }
+
+    /// Executes the runs of `source` until it has no more, or the deadline of `limits` has passed.
+    pub(crate) fn run(
+        &mut self,
+        source: &mut dyn RunSource,
+        limits: JobLimits,
+    ) -> anyhow::Result<()> {
+        self.grace = limits.grace.unwrap_or(GRACE);
+        self.recorder.clock.get_or_insert_with(Instant::now);
+        self.execute(source, limits, |source, evaluation, follow_ups| {
+            source.next(evaluation, follow_ups)
+        })
+    }
+
+    /// Retries each case whose runs were all inconclusive, or that has a test command which never ran.
+    /// Without `has_budget`, the retries have no time limit.
+    pub(crate) fn retry_inconclusive(
+        &mut self,
+        source: &mut dyn RunSource,
+        has_budget: bool,
+    ) -> anyhow::Result<()> {
+        let mut limits = self.limits_after_budget();
+        if !has_budget {
+            limits.deadline = None;
+        }
+        for round in 0..COMMAND_RETRIES_MAX {
+            self.recorder.evaluate();
+            let Recorder { campaign, evaluation, .. } = &self.recorder;
+            let is_waived = |command: &str| {
+                campaign.request.untested.waived.contains(&format!("command:{command}"))
+            };
+            let never_run = evaluation.observations.test_commands.never_run();
+            let lacking_commands = BTreeSet::from_iter(
+                never_run.filter(|(name, _)| !is_waived(name)).map(|(_, case)| case),
+            );
+            let may_pass = evaluation.failures().next().is_none();
+            let cases = evaluation.counts.cases.iter().filter(|(case, counts)| {
+                round < RETRIES_MAX && counts.is_worth_retrying()
+                    || may_pass && counts.valid > 0 && lacking_commands.contains(case.as_str())
+            });
+            let mut retries =
+                Vec::from_iter(cases.filter_map(|(case, _)| source.retry(case, evaluation)));
+            if retries.is_empty() {
+                break;
+            }
+            self.execute(source, limits, |_, _, _| std::mem::take(&mut retries))?;
+        }
+        Ok(())
+    }
+
+    /// Checks suspected findings with real processes, isolates triggers, and then shrinks and traces
+    /// the findings, all within `budget`. The experiments get three quarters of the budget, or the time
+    /// `left_over` from the search if that is more.
+    pub(crate) fn explain(
+        &mut self,
+        source: &mut dyn RunSource,
+        budget: Duration,
+        left_over: Duration,
+    ) -> anyhow::Result<()> {
+        let left = self
+            .finish_by
+            .map_or(Duration::MAX, |end| end.saturating_duration_since(Instant::now()));
+        let budget = budget.min(left);
+        let end = Instant::now() + budget;
+        let experiments = Instant::now() + left_over.max(budget * 3 / 4).min(left);
+        self.runs.set_deadline(self.finish_by.map(|end| end + OVERSHOOT));
+        let mut limits = self.limits_after_budget();
+        limits.deadline = limits.deadline.max(Some(experiments));
+        let deadlines =
+            Deadlines { experiments, real_world_checks: limits.deadline.unwrap_or(experiments) };
+        self.follow_ups.forget_running();
+        self.recorder.evaluate();
+        self.execute(source, limits, |_, evaluation, follow_ups| {
+            Vec::from_iter(follow_ups.next(evaluation, deadlines))
+        })?;
+        self.follow_ups.finish(&mut self.recorder);
+        self.save(source)?;
+        self.explain_findings(source, end)
+    }
+
+    /// Writes the pages of the findings, and lets `source` write its files.
+    pub(crate) fn save(&mut self, source: &mut dyn RunSource) -> anyhow::Result<()> {
+        self.recorder.evaluate();
+        let Recorder { root, campaign, evaluation, .. } = &mut self.recorder;
+        self.pages.write(root, campaign, evaluation, &|trace| source.rare_calls(trace))?;
+        source.save(campaign, evaluation)
+    }
+
+    /// Returns the campaign with all recorded runs.
+    pub(crate) fn finish(self) -> Campaign {
+        self.recorder.campaign
+    }
+
+    fn limits_after_budget(&self) -> JobLimits {
+        let enough = Instant::now() + (self.longest_run * DECIDING_RUNS).max(DECIDING_MIN);
+        let deadline = Some(self.finish_by.map_or(enough, |end| end.min(enough)));
+        JobLimits { jobs: self.jobs, deadline, grace: Some(self.grace), reruns: 0 }
+    }
+
+    fn execute(
+        &mut self,
+        source: &mut dyn RunSource,
+        limits: JobLimits,
+        mut next: impl FnMut(&mut dyn RunSource, &Evaluation, &mut FollowUps) -> Vec<PlannedRun>,
+    ) -> anyhow::Result<()> {
+        let (runs, root) = (self.runs, self.recorder.root.clone());
+        // The executor takes two closures, which both need the driver and the source.
+        let both = RefCell::new((self, source));
+        let more = || {
+            let (driver, source) = &mut *both.borrow_mut();
+            driver.record(source.take_own_outcomes());
+            driver.recorder.evaluate_if_due();
+            driver.follow_ups.update(&mut driver.recorder);
+            let planned = next(*source, &driver.recorder.evaluation, &mut driver.follow_ups);
+            let jobs = planned.into_iter().map(|PlannedRun { job, plan }| {
+                driver.plans.insert(job.slot.clone(), plan);
+                job
+            });
+            jobs.collect()
+        };
+        execute(runs, &root, Vec::new(), limits, more, |ended| {
+            let (driver, source) = &mut *both.borrow_mut();
+            driver.on_end(*source, &ended)
+        })
+    }
+
+    /// Records a run that has ended, and deletes its files unless someone needs them.
+    fn on_end(&mut self, source: &mut dyn RunSource, ended: &EndedJob) -> anyhow::Result<()> {
+        let EndedJob { job, run: child, record, evidence, is_late } = ended;
+        self.longest_run = self.longest_run.max(expected(&job.spec));
+        let key = (job.name.clone(), job.seed);
+        let plan = self.plans.remove(&job.slot).unwrap_or_else(|| {
+            let of = self.failed_runs.get(&key).copied().unwrap_or_default();
+            RunPlan {
+                purpose: RunPurpose::Repetition { of, stops_early: false },
+                ..RunPlan::default()
+            }
+        });
+        let finished = FinishedRun {
+            spec: &job.spec,
+            child,
+            evidence,
+            error: &record.summary,
+            was_cut_short: *is_late,
+        };
+        let (outcome, status) =
+            self.recorder.record(read_outcome(&self.recorder.root, plan, &finished));
+        if outcome.case().is_some() && !outcome.failures.is_empty() {
+            self.failed_runs.insert(key, outcome.id);
+        }
+
+        let evaluation = &self.recorder.evaluation;
+        let is_in_experiments =
+            self.follow_ups.on_end(ended, &outcome.purpose, &self.recorder.campaign.accepted);
+        let is_wanted =
+            source.learn(ended, &RunFeedback { outcome: &outcome, status, evaluation })?;
+        if let Some(folder) = record
+            .folder
+            .as_ref()
+            .filter(|_| outcome.folder.is_none() && !is_in_experiments && !is_wanted)
+        {
+            // A folder that cannot be deleted does no harm, and the user can delete it.
+            let _ = std::fs::remove_dir_all(self.recorder.root.join(folder));
+        }
+        if source.is_save_due() || evaluation.findings.len() != self.pages.count() {
+            self.save(source)?;
+        }
+        Ok(())
+    }
+}
