@@ -6,7 +6,8 @@ use crate::log_level::{LogLevel, log_level};
 /// The meaning of a line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Alarm {
-    /// No fault explains it: a panic of Rust, damaged memory, or a data race.
+    /// A panic of Rust, damaged memory, or a data race. No fault explains it, unless it is a panic
+    /// that quotes the error of a disk.
     Defect,
     /// Programs also give up in this way when their disk fails.
     Fatal,
@@ -73,8 +74,9 @@ pub struct FatalLines {
     is_in_traceback: bool,
     /// Number of lines of other threads since it began.
     foreign_lines: usize,
-    /// The function of its latest frame.
+    /// The function of its latest frame, preferably one outside the standard library.
     function: Option<String>,
+    is_own_function: bool,
 }
 
 impl FatalLines {
@@ -86,10 +88,12 @@ impl FatalLines {
     /// The meaning of the next line; none if it is harmless.
     pub fn read(&mut self, line: &str) -> Option<Alarm> {
         if !self.is_in_traceback {
-            self.function = None;
+            (self.function, self.is_own_function) = (None, false);
         }
-        let is_rust_panic = line.starts_with("thread '") && line.contains(" panicked at ");
-        if is_rust_panic || is_undefined(line) || DEFECTS.iter().any(|mark| line.contains(mark)) {
+        if is_rust_panic(line)
+            || is_undefined(line)
+            || DEFECTS.iter().any(|mark| line.contains(mark))
+        {
             return Some(Alarm::Defect);
         }
         let level = log_level(line);
@@ -115,8 +119,11 @@ impl FatalLines {
         } else if line.starts_with(char::is_whitespace) || line.is_empty() {
             // A frame of a traceback, or the gap between two chained ones.
             let frame = line.strip_prefix("  File \"").and_then(|frame| frame.rsplit_once(", in "));
-            if let Some((_, function)) = frame.filter(|_| self.is_in_traceback) {
+            if let Some((file, function)) = frame.filter(|_| self.is_in_traceback)
+                && !(self.is_own_function && is_python_library(file))
+            {
                 self.function = Some(function.trim().to_owned());
+                self.is_own_function = !is_python_library(file);
             }
         } else if self.is_in_traceback {
             let exception = name(line).filter(|name| is_class(name));
@@ -133,6 +140,16 @@ impl FatalLines {
         }
         None
     }
+}
+
+/// Whether a line is the first of a Rust panic.
+pub fn is_rust_panic(line: &str) -> bool {
+    line.starts_with("thread '") && line.contains(" panicked at ")
+}
+
+/// Whether the file of a Python frame belongs to the standard library.
+pub fn is_python_library(file: &str) -> bool {
+    file.starts_with("<frozen ") || file.contains("/python3.") && !file.contains("-packages/")
 }
 
 /// Whether a text can be the name of a class, unlike a time, a level or a sentence.

@@ -175,6 +175,15 @@ pub trait NodeControl: Send + Sync {
     /// and give up, and neither is a finding.
     fn outlived_disk_errors(&self, _node: NodeId) {}
 
+    /// Notes that the disk of this node begins to fail with `errno`, which a panic may then quote.
+    fn note_disk_error(&self, _node: NodeId, _errno: i32) {}
+
+    /// Kills a node that has outlived errors of its disk, if one of its threads has given up with a
+    /// panic that quotes the error. Returns whether it did; the caller must then restart the node.
+    fn end_after_disk_panic(&self, _node: NodeId) -> bool {
+        false
+    }
+
     /// Starts a node again if it outlived errors of its disk, and has given up since.
     fn restart_if_given_up(&self, _node: NodeId) {}
 

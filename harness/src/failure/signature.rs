@@ -108,6 +108,17 @@ impl Signature {
         {
             return self.names(&Signature { location: None, ..seen.clone() });
         }
+        // They also lack the file of a Node.js crash, or have a function and a space in its place.
+        let is_script = |it: &String| {
+            [".js", ".mjs", ".cjs", ".ts"]
+                .iter()
+                .any(|end| it.split(':').next().is_some_and(|file| file.ends_with(end)))
+        };
+        if self.location.as_ref().is_none_or(|it| it.ends_with(' ') && !is_script(it))
+            && seen.location.as_ref().is_some_and(is_script)
+        {
+            return self.names(&Signature { location: self.location.clone(), ..seen.clone() });
+        }
         (self.check.is_empty() || matches(&self.check, &seen.check))
             && (self.workload.is_none() || fits(&self.workload, &seen.workload))
             && self.details().into_iter().zip(seen.details()).all(|(own, seen)| fits(own, seen))
@@ -346,6 +357,13 @@ mod tests {
         assert!(!names("message = 'no key a in log'"));
         assert!(!names("message = 'no key {any} a in log', location = 'a.rs'"));
         assert!(!names("message = '{any}', location = 'a.rs', ended = 'SIGABRT'"));
+    }
+
+    #[test]
+    fn an_old_signature_of_a_node_js_crash_needs_no_file() {
+        let at = |it: &str| Signature { location: Some(it.to_owned()), ..Signature::default() };
+        assert!(Signature::default().names(&at("log.js:7")) && at("apply ").names(&at("log.js")));
+        assert!(!at("vote.js").names(&at("log.js")));
     }
 
     #[test]

@@ -16,7 +16,7 @@ use crate::acceptance::LeftOut;
 use crate::explain::isolate::ExperimentSpace;
 use crate::failure::FaultsAndSettings;
 use crate::outcome::GeneratedCase;
-use crate::run::prepare::fit::{missing_fault, without_operations};
+use crate::run::prepare::fit::{missing_fault, omitted_faults, without_operations};
 use crate::run::prepare::subject::Subject;
 use crate::run::{RunSpec, World, combined};
 use crate::usage::{BadUsage, duration, unknown};
@@ -48,6 +48,8 @@ pub(super) struct Space {
     pub(super) description: Arc<Adapter>,
     pub(super) workloads: Vec<&'static str>,
     faults: Vec<&'static FaultKind>,
+    /// The faults that are not among them only because the nodes keep no data.
+    pub(super) omitted_faults: Vec<&'static FaultKind>,
     /// The values of each option. One that stands twice is drawn twice as often.
     options: BTreeMap<String, Vec<String>>,
     /// For each setting that is drawn or fixed, its choices as `NAME=VALUE`.
@@ -77,7 +79,8 @@ impl Space {
         };
         let mut options = description.hunt().options.clone();
         let workloads = workloads(&description, options.remove("workload")).map_err(in_file)?;
-        let faults = faults(&description, options.remove("faults")).map_err(in_file)?;
+        let (faults, omitted_faults) =
+            faults(&description, options.remove("faults")).map_err(in_file)?;
         if subject.adapter.is_some() && description.uses_option("snapshot_entries") {
             options
                 .entry("snapshot-entries".to_owned())
@@ -92,6 +95,7 @@ impl Space {
             description,
             workloads,
             faults,
+            omitted_faults,
             options,
             settings,
             accepted: Options::new(),
@@ -125,7 +129,7 @@ impl Space {
             self.workloads = workloads(&self.description, Some(names.collect()))?;
         }
         if let Some(names) = &scope.faults {
-            self.faults = faults(
+            (self.faults, self.omitted_faults) = faults(
                 &self.description,
                 Some(names.iter().map(|name| name.trim().to_owned()).collect()),
             )?;
@@ -166,7 +170,8 @@ impl Space {
             &space.description,
             Some(combined::parts(&run.workload).map(str::to_owned).collect()),
         )?;
-        space.faults = faults(&space.description, None)?;
+        let (usual, omitted) = faults(&space.description, None)?;
+        space.faults = [usual, omitted].concat();
         space.faults.retain(|kind| kinds.contains(&kind.name));
         // The run may be shrunk to fewer nodes than a fix has to work with.
         let mut nodes = space.options.remove("nodes").unwrap_or_default();
@@ -397,11 +402,12 @@ fn workloads(
     Ok(offered)
 }
 
-/// The faults that the system can have, or those of them that the description names for a search.
+/// The faults that the system can have, or those of them that the description names for a search. The
+/// second list has the [`omitted_faults`].
 fn faults(
     description: &Adapter,
     named: Option<Vec<String>>,
-) -> Result<Vec<&'static FaultKind>, BadUsage> {
+) -> Result<(Vec<&'static FaultKind>, Vec<&'static FaultKind>), BadUsage> {
     if let Some(name) = named.iter().flatten().find(|name| name.trim().contains(' ')) {
         return Err(BadUsage(format!(
             "the fault {name:?}: a search chooses the variants itself\nhint: name only the kind, or use a suite"
@@ -419,7 +425,8 @@ fn faults(
         }
     }
     kinds.retain(|kind| missing_fault(description, kind).is_none());
-    Ok(kinds)
+    let omitted = omitted_faults(description, &named.map_or("all".to_owned(), |it| it.join(",")));
+    Ok(kinds.into_iter().partition(|kind| !omitted.contains(kind)))
 }
 
 /// Refuses values that a run does not take.

@@ -24,6 +24,7 @@ use crate::executor::machine::Machine;
 use crate::executor::pool::cores;
 use crate::executor::shards::{ShardRecord, ShardRun};
 use crate::outcome::Observations;
+use crate::run::prepare::fit::note_omitted_faults;
 use crate::run::prepare::subject::Subject;
 use crate::run::process::command_line;
 use crate::run::{RunSpec, World, random_seed};
@@ -83,6 +84,7 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
         .and_documented(&subject.description)?;
     let mut space = Space::new(&subject, &state.settings)?;
     space.narrow(&state.scope)?;
+    note_omitted_faults(&space.omitted_faults);
     let applying = leave_out_triggers(&accepted, &mut space, &mut state)?;
     let mut plan = plan(spec, &subject, space, &state)?;
     plan.common.stops_at_crash =

@@ -4,6 +4,7 @@ use platform::output;
 use report::exit_code::Tally;
 
 use crate::executor::{rate_probe, series};
+use crate::run::prepare::fit::{note_omitted_faults, omitted_faults};
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::prepare::warnings::{options_without_effect, unread_replicas, warning};
 use crate::run::process::{command_line, start};
@@ -15,6 +16,7 @@ pub(crate) fn run(spec: RunSpec) -> anyhow::Result<Tally> {
     if run.spec.is_sealed() && run.spec.runs == 1 && sealed_world::is_inside() {
         return start::run_inside(run);
     }
+    note_omitted_faults(&omitted_faults(&run.description(), &run.spec.faults));
     for option in options_without_effect(&run) {
         output::note(&format!("warning: {}", warning(&run, option)));
     }

@@ -2,7 +2,7 @@
 
 use super::definition::{Case, Suite};
 use super::record::Skipped;
-use crate::run::prepare::fit::refusal;
+use crate::run::prepare::fit::{needs_kept_data, refusal};
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::prepare::subject::Subject;
 use crate::run::prepare::warnings::{options_without_effect, warning};
@@ -25,7 +25,7 @@ pub(super) fn for_system(suite: &mut Suite, subject: &Subject) -> Result<Vec<Ski
         let reason = if suite.is_built_in && !case.spec.limits.is_empty() {
             Some("its limits are for the store".to_owned())
         } else {
-            reason_to_skip(&case)?
+            reason_to_skip(&case, suite.is_built_in)?
         };
         match reason {
             Some(reason) => skipped.push(Skipped { case: case.record.id, reason }),
@@ -43,7 +43,7 @@ fn names_system(argument: &str) -> bool {
     argument.starts_with("--system=") || argument.starts_with("--adapter=")
 }
 
-fn reason_to_skip(case: &Case) -> Result<Option<String>, BadUsage> {
+fn reason_to_skip(case: &Case, is_built_in: bool) -> Result<Option<String>, BadUsage> {
     if case.record.variant.split(' ').any(names_system) {
         return Ok(Some("it names its own system".to_owned()));
     }
@@ -55,6 +55,12 @@ fn reason_to_skip(case: &Case) -> Result<Option<String>, BadUsage> {
         case.record.variant.split([' ', '=']).any(|word| word.strip_prefix("--") == Some(option))
     };
     let run = ResolvedRun::resolve(case.spec.clone())?;
+    // The faults of a user's own suite are named on purpose.
+    if is_built_in && run.faults.iter().any(|kind| needs_kept_data(&run.description(), kind)) {
+        return Ok(Some(
+            "it restarts nodes or needs their disks, but `keeps-data = false`".to_owned(),
+        ));
+    }
     Ok(options_without_effect(&run)
         .into_iter()
         .find(is_of_variant)

@@ -15,7 +15,7 @@ use crate::executor::machine::Machine;
 use crate::explain::isolate::ExperimentSpace;
 use crate::render::portable_command;
 use crate::run::RunSpec;
-use crate::run::prepare::fit::missing_fault;
+use crate::run::prepare::fit::{missing_fault, omitted_faults};
 use crate::run::prepare::subject::Subject;
 use crate::scenario::Scenario;
 use crate::scheduling::ControlGroup;
@@ -78,8 +78,10 @@ impl Systems {
             {
                 return false;
             }
+            let omitted = omitted_faults(description, &spec.faults);
             kinds.retain(|kind| {
                 missing_fault(description, kind).is_none()
+                    && !omitted.contains(kind)
                     && !untested.check_fault(machine, spec, kind)
             });
             needs_each && !kinds.is_empty()

@@ -20,6 +20,8 @@ pub(crate) fn tests() -> Vec<Test> {
         sealed("a_run_does_not_wait_for_a_node_that_is_gone", a_node_that_is_gone),
         sealed("a_run_of_a_search_ends_at_a_panic", a_run_of_a_search_ends_at_a_panic),
         sealed("an_exit_that_a_fault_excuses_ends_no_run", an_exit_that_a_fault_excuses),
+        sealed("a_panic_that_quotes_the_disk_error_is_like_an_exit", panics_and_disk_errors),
+        sealed("nodes_that_keep_no_data_are_not_restarted", nodes_that_keep_no_data),
         sealed("nodes_that_flood_each_other_hang", nodes_that_flood_each_other),
         Test::ci("defaults::doctor_names_what_is_wrong", &[Python, Namespaces], doctor),
     ]
@@ -107,6 +109,42 @@ fn an_exit_that_a_fault_excuses() {
     expect(&dir, 0, &run, "Valid    crash");
     let faults = dir.only_run().installed("disk-full");
     assert!(faults.iter().any(|it| it.to_string().contains("gave up")), "{faults:?}");
+}
+
+fn panics_and_disk_errors() {
+    let run =
+        |fault: &str| format!("{RESTART} --faults={fault} --stop-at-crash --recovery-limit=3s");
+    for fault in ["disk-full", "disk-error"] {
+        let dir = folder_with("disk-panic");
+        expect(&dir, 0, &run(fault), "Valid    crash");
+        let faults = dir.only_run().installed(fault);
+        assert!(faults.iter().any(|it| it.to_string().contains("with a panic")), "{faults:?}");
+    }
+    expect(&folder_with("disk-panic-of-a-bug"), 1, &run("disk-full"), "term went back");
+    for fault in ["none", "slow-disk"] {
+        expect(&folder_with("false-disk-panic"), 1, &run(fault), "No space left on device");
+    }
+}
+
+fn nodes_that_keep_no_data() {
+    let run = format!("{RUN} --rate=20 --nodes=5 --time-limit=5s");
+    // Each command, and for each note about omitted faults whether it lists `kill`.
+    for (line, expected) in [
+        (format!("{run} --faults=all"), &[true][..]),
+        (format!("{run} --faults=all,kill"), &[false]),
+        (format!("{run} --faults=kill"), &[]),
+        ("hunt replicas.toml --world=sealed --budget=1s".to_owned(), &[true]),
+    ] {
+        let dir = replicas("reads", "");
+        let ended = dir.run(&Vec::from_iter(line.split(' ')));
+        let notes = ended.stderr.lines().filter(|it| it.contains("`keeps-data = false` leaves"));
+        assert_eq!(Vec::from_iter(notes.map(|it| it.contains(" kill,"))), expected, "{ended:?}");
+        if !line.starts_with("hunt") && expected != [false] {
+            let steps = dir.only_run().text("scenario.toml");
+            let restarts = ["kill", "restart", "power-loss"].iter().any(|it| steps.contains(it));
+            assert_eq!(restarts, expected.is_empty(), "{steps}");
+        }
+    }
 }
 
 fn nodes_that_flood_each_other() {

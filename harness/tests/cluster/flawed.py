@@ -41,6 +41,16 @@ def serve(ip: str, port: str, data: str, switch: str) -> None:
                 except (OSError, ValueError) as error:
                     if switch == "gives-up" and "No space left" in str(error):
                         os._exit(1)
+                    if switch.startswith("disk-panic") and getattr(error, "errno", 0) in (5, 28):
+                        assert isinstance(error, OSError)
+                        quote = f"{error.strerror} (os error {error.errno})"
+                        panic(quote if switch == "disk-panic" else "term went back")
+
+
+def panic(message: str) -> None:
+    """Acts like a Rust server whose only working thread panics."""
+    print(f"thread 'raft' panicked at src/log.rs:7:1:\n{message}", flush=True)
+    time.sleep(3600)
 
 
 def start_slowly() -> None:
@@ -95,6 +105,8 @@ def answer(
         return {"type": "ok", "value": None if forgets else registers.get(key)}
     if function == "cas" and (switch == "no-cas" or registers.get(key) != value[0]):
         return {"type": "fail", "error": "another value"}
+    if switch == "false-disk-panic" and next(READS) == 20:
+        panic("No space left on device (os error 28)")
     if switch == "dies-at-a-write":
         os.kill(os.getpid(), signal.SIGSEGV)
     if not is_restarted and switch == "starts-read-only":

@@ -21,6 +21,9 @@ use crate::record::FaultRecord;
 
 /// Exit code of a node that gives up on its disk: EX_IOERR of `sysexits.h`.
 const EXIT_STORAGE: i32 = 74;
+/// The numbers of the errors that disk faults inject.
+const EIO: i32 = 5;
+const ENOSPC: i32 = 28;
 /// Timeout of a probe. An intact disk answers at once, except on a loaded machine.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// Time after which a hanging fsync counts as stuck.
@@ -119,6 +122,13 @@ impl Fault for OnDisks {
         let mut active = ActiveOnDisks { nodes, disks: BTreeMap::new(), stuck: BTreeMap::new() };
         for (node, disk) in disks {
             context.control.excuse_errors(node, true);
+            match symptom {
+                Symptom::NoRoom => context.control.note_disk_error(node, ENOSPC),
+                Symptom::FailingWrites | Symptom::FailingSyncs => {
+                    context.control.note_disk_error(node, EIO)
+                }
+                Symptom::SlowSync(_) | Symptom::StuckSync => {}
+            }
             let before = disk.counters();
             disk.set_conditions(conditions, rng.random());
             active.disks.insert(node, (disk, before));
@@ -300,6 +310,11 @@ fn bring_back(
     {
         std::thread::sleep(LOOK_AGAIN);
     }
+    let restart = |how: &str| {
+        let restarted = context.control.restart(node);
+        restarted.map_err(|error| HealProblem::NotStarted(error.to_string()))?;
+        Ok(format!("{node} gave up ({how}) and was started again"))
+    };
     match process.state(node) {
         // A kill may have come during the wait.
         _ if belongs_to_other_fault(node, context) => {
@@ -309,9 +324,7 @@ fn bring_back(
             if status == EXIT_STORAGE
                 || (failures > 0 && context.control.gives_up_with(status)) =>
         {
-            let restarted = context.control.restart(node);
-            restarted.map_err(|error| HealProblem::NotStarted(error.to_string()))?;
-            Ok(format!("{node} gave up (status {status}) and was started again"))
+            restart(&format!("status {status}"))
         }
         ProcessState::Gone { status } => {
             Err(HealProblem::Unconfirmed(format!("ended with {status:?}")))
@@ -319,6 +332,9 @@ fn bring_back(
         ProcessState::Running { .. } | ProcessState::Stopped { .. } => {
             if failures > 0 {
                 context.control.outlived_disk_errors(node);
+                if context.control.end_after_disk_panic(node) {
+                    return restart("with a panic");
+                }
             }
             Ok(format!("{node} went on"))
         }

@@ -4,14 +4,20 @@
 //! "index out of bounds". A message that the program wrote names its place well enough, and survives
 //! edits of the file.
 
+use logs::fatal_lines::is_python_library;
+
 use crate::failure::{CRASH, SIGNAL_LOCATION_SUFFIX, Signature, without_numbers};
 
 /// Most lines after the first that belong to a report.
-pub(super) const LINES_MAX: usize = 60;
+pub(super) const LINES_MAX: usize = 100;
+/// Most lines that a program writes between a stack trace and its exit.
+const LAST_WORDS_MAX: usize = 3;
+/// Most lines of the message of a Node.js error, which stand between its name and its stack.
+const MESSAGE_LINES_MAX: usize = 30;
 /// The beginning of the message of a Rust panic.
 pub(crate) const PANICKED: &str = "panicked: ";
 /// Parts of messages that runtimes write for any place in a program.
-const OF_RUNTIMES: [&str; 16] = [
+const OF_RUNTIMES: [&str; 19] = [
     "::unwrap()",
     "out of bounds",
     "out of range",
@@ -28,9 +34,12 @@ const OF_RUNTIMES: [&str; 16] = [
     "by zero",
     "Assertion `0'",
     "Assertion `false'",
+    "Cannot read properties",
+    " is not a function",
+    "Expected values to be",
 ];
 /// The beginnings of frames that only report a crash, or that the crashed code has called.
-const OF_LIBRARIES: [&str; 14] = [
+const OF_LIBRARIES: [&str; 15] = [
     "panic",
     "runtime.",
     "runtime/",
@@ -45,7 +54,14 @@ const OF_LIBRARIES: [&str; 14] = [
     "__",
     "free",
     "operator",
+    "std::",
 ];
+/// Further packages of Go's standard library that panic when they are misused.
+const GO_PACKAGES: &str = "bufio bytes container context database encoding fmt io maps math net os \
+                           reflect regexp slices sort strconv strings sync time";
+/// Parts of the paths of source files of runtimes, and of the crate that captures Rust's backtraces.
+const RUNTIME_PATHS: [&str; 7] =
+    ["node:", "/rustc/", "/rustlib/", "/anyhow-", "/include/c++/", "/libsanitizer/", "/sysdeps/"];
 
 /// The words and the place of a crash.
 #[derive(Debug, PartialEq, Eq)]
@@ -82,13 +98,21 @@ impl CrashReport {
         let place = match function {
             Some(function) => Some(Place { name: function.to_owned(), line: None }),
             None if first.contains("Sanitizer") => sanitizer_frame(following),
+            None if first.starts_with("Fatal Python error") => python_frame(following),
+            None if error_stack(first, following).iter().any(|it| source_of(it).is_some()) => {
+                source_frame(error_stack(first, following))
+            }
             None if ["panic", "fatal error: ", "DATA RACE"]
                 .iter()
-                .any(|mark| first.contains(mark)) =>
+                .any(|mark| first.contains(mark))
+                || following.first().is_some_and(|line| line.starts_with("goroutine ")) =>
             {
                 go_frame(following)
             }
-            None => java_frame(&stack[cause.unwrap_or(0)..]).or_else(|| signalled_frame(following)),
+            None => java_frame(&stack[cause.unwrap_or(0)..])
+                .or_else(|| java_frame(stack))
+                .or_else(|| signalled_frame(following))
+                .or_else(|| glibc_frame(following)),
         };
         let message =
             continuation.iter().fold(line.to_owned(), |line, more| format!("{line} {more}"));
@@ -120,14 +144,124 @@ fn rust(first: &str, following: &[String]) -> Option<CrashReport> {
     {
         return Some(CrashReport {
             message: format!("{PANICKED}{message}"),
-            place: Some(file_place(place)),
+            place: Some(rust_place(place, following)),
             continuation: None,
         });
     }
-    let place = Some(file_place(rest.strip_suffix(':')?));
+    let place = Some(rust_place(rest.strip_suffix(':')?, following));
     let continuation = following.first().map(|line| line.trim().to_owned());
     let message = format!("{PANICKED}{}", continuation.as_deref().unwrap_or_default());
     Some(CrashReport { message, place, continuation })
+}
+
+/// The place of a panic, or its caller if the standard library has panicked and there is a backtrace.
+/// A program without debug information has only functions there, such as `6: db::apply`.
+fn rust_place(place: &str, following: &[String]) -> Place {
+    let start = following.iter().position(|line| line == "stack backtrace:");
+    let frames = start.filter(|_| is_of_runtime(place)).map_or(&[][..], |it| &following[it + 1..]);
+    let frames = &frames[..frames.iter().take_while(|line| line.starts_with(' ')).count()];
+    let function = |line: &String| {
+        let name = line.split_once(": ")?.1.rsplit(" - ").next()?.trim();
+        let (root, _) = name.trim_start_matches(['<', '&']).split_once([':', '['])?;
+        let is_own = !["std", "core", "alloc", "__rustc"].contains(&root.rsplit(' ').next()?);
+        is_own.then(|| Place { name: name.to_owned(), line: None })
+    };
+    source_frame(frames)
+        .or_else(|| frames.iter().find_map(function))
+        .unwrap_or_else(|| file_place(place))
+}
+
+/// The `FILE:LINE:COLUMN` of a frame of Node.js or Rust: `at FUNCTION (PLACE)` or `at PLACE`.
+fn source_of(frame: &str) -> Option<&str> {
+    let rest = frame.trim().strip_prefix("at ")?.trim_end_matches([')', ' ', '{']);
+    let place = rest.rsplit(['(', ' ']).next()?;
+    let numbers = place.rsplit(':').take(2).filter(|part| part.parse::<u32>().is_ok());
+    (numbers.count() == 2).then(|| place.trim_start_matches("file://").trim_start_matches("./"))
+}
+
+fn source_frame(lines: &[String]) -> Option<Place> {
+    lines.iter().filter_map(|line| source_of(line)).find(|it| !is_of_runtime(it)).map(file_place)
+}
+
+fn is_of_runtime(place: &str) -> bool {
+    RUNTIME_PATHS.iter().any(|part| place.contains(part))
+}
+
+/// Whether a line begins with the class of an error, such as `TypeError: ` or `Error [CODE]: `.
+fn names_error(line: &str) -> bool {
+    line.split([':', ' '])
+        .next()
+        .is_some_and(|it| it.ends_with("Error") || it.ends_with("Exception"))
+}
+
+/// The indented lines after `first`. The message of a named error may have more lines before them.
+fn error_stack<'a>(first: &str, following: &'a [String]) -> &'a [String] {
+    let mut message = following.iter().take(if names_error(first) { MESSAGE_LINES_MAX } else { 0 });
+    let stack = &following[message.position(|line| source_of(line).is_some()).unwrap_or(0)..];
+    &stack[..stack.iter().take_while(|line| line.starts_with(char::is_whitespace)).count()]
+}
+
+/// If a log ends with a stack trace, the position of the error that the trace belongs to. `lines`
+/// has no empty line.
+pub(super) fn error_above_stack(lines: &[String]) -> Option<usize> {
+    const HEADINGS: [&str; 5] = ["goroutine ", "Caused by:", "Stack backtrace:", "Emitted '", "}"];
+    let is_go_file = |line: &String| line.starts_with('\t') && line.contains(".go:");
+    let is_frame = |line: &String| {
+        line.starts_with(char::is_whitespace) && line.trim().starts_with("at ")
+            || is_go_file(line)
+            || glibc_function(line).is_some()
+    };
+    let is_of_stack = |&position: &usize| {
+        let line = &lines[position];
+        line.starts_with(char::is_whitespace)
+            || is_frame(line)
+            || HEADINGS.iter().any(|heading| line.starts_with(heading))
+            || lines.get(position + 1).is_some_and(is_go_file)
+    };
+    let is_of_node =
+        |line: &&String| line.starts_with("Node.js v") || line.starts_with("(Use `node");
+    // After a Java trace such a line stays the message, because accepted findings have it.
+    let is_farewell = |line: &&String| {
+        let line = line.to_lowercase();
+        (line.contains("exit") || line.contains("shutting down"))
+            && !lines.iter().any(|line| line.starts_with("\tat "))
+    };
+    let footer = lines.iter().rev().take_while(is_of_node).count();
+    let farewell =
+        lines.iter().rev().take(LAST_WORDS_MAX).filter(|it| !is_frame(it)).take_while(is_farewell);
+    let end = lines.len() - footer.max(farewell.count());
+    let head = (0..end).rev().find(|position| !is_of_stack(position))?;
+    let stack = &lines[head + 1..end];
+    if !stack.iter().any(is_frame) {
+        // Node.js prints no stack for a thrown value that is no `Error`.
+        return (footer > 0).then_some(head);
+    }
+    let has_long_message =
+        stack.iter().any(|line| source_of(line).is_some()) && !lines[head].contains("Error");
+    let message = (0..head).rev().take(if has_long_message { MESSAGE_LINES_MAX } else { 0 });
+    let mut message = message.take_while(|&position| !is_frame(&lines[position]));
+    Some(message.find(|&position| names_error(&lines[position])).unwrap_or(head))
+}
+
+/// The function in `./db(append+0x1c)[0x55d1]`, as glibc's `backtrace_symbols` prints it. It is
+/// empty if the program exports no symbols.
+fn glibc_function(frame: &str) -> Option<&str> {
+    let (place, _) = frame.strip_suffix(']')?.rsplit_once("[0x")?;
+    place.trim_end().strip_suffix(')')?.rsplit_once('(')?.1.split('+').next()
+}
+
+fn glibc_frame(lines: &[String]) -> Option<Place> {
+    let frames = lines.iter().map_while(|line| Some((line, glibc_function(line)?)));
+    let mut own = frames.filter(|(line, function)| !function.is_empty() && !line.contains(".so"));
+    own.find_map(|(_, function)| own_frame(function, ""))
+}
+
+/// `File "/db/log.py", line 8 in append`, as Python prints it at a fatal signal, the innermost first.
+fn python_frame(lines: &[String]) -> Option<Place> {
+    let mut frames =
+        lines.iter().filter_map(|it| it.trim().strip_prefix("File \"")?.rsplit_once(" in "));
+    let (_, function) = frames.find(|(file, _)| !is_python_library(file))?;
+    Some(Place { name: format!("{function}{SIGNAL_LOCATION_SUFFIX}"), line: None })
 }
 
 /// glibc's ``program: file.c:12: function: Assertion `a > 0' failed.``
@@ -145,7 +279,11 @@ fn go_frame(lines: &[String]) -> Option<Place> {
     lines.windows(2).find_map(|pair| {
         let (function, _) = pair[0].trim().rsplit_once('(')?;
         let file = pair[1].split_whitespace().next().filter(|file| file.contains(".go:"))?;
-        own_frame(function, file)
+        let package = function.split(['.', '/']).next()?;
+        // The path of a module can begin with a host such as `io.example.com`.
+        let is_standard = GO_PACKAGES.split(' ').any(|it| it == package)
+            && function.split_once('/').is_none_or(|(root, _)| root == package);
+        own_frame(function, file).filter(|_| !is_standard)
     })
 }
 
@@ -153,17 +291,18 @@ fn go_frame(lines: &[String]) -> Option<Place> {
 fn java_frame(lines: &[String]) -> Option<Place> {
     lines.iter().find_map(|line| {
         let (function, file) = line.trim().strip_prefix("at ")?.split_once('(')?;
+        // Node.js has a space before the parenthesis.
+        let function = Some(function).filter(|it| !it.contains(' '))?;
         own_frame(function.rsplit('/').next()?, file.split(')').next()?)
     })
 }
 
-/// The function that threw the root cause of a Java stack trace, if only a few last words follow it.
-pub(super) fn last_java_function(lines: &[String]) -> Option<String> {
-    const LAST_WORDS_MAX: usize = 3;
+/// The place of the root cause in a trace of Java or Node.js, if only a few last words follow it.
+pub(super) fn last_trace_place(lines: &[String]) -> Option<String> {
     let is_frame = |line: &String| line.starts_with(char::is_whitespace);
     let end = lines.len() - lines.iter().rev().take(LAST_WORDS_MAX + 1).position(is_frame)?;
     let start = lines[..end].iter().rposition(|line| !is_frame(line))?;
-    Some(java_frame(&lines[start..end])?.name)
+    Some(java_frame(&lines[start..end]).or_else(|| source_frame(&lines[start..end]))?.name)
 }
 
 /// `#0 0x4f in append /src/log.c:12` or `#0 0x4f in append+1c`; ThreadSanitizer leaves out the address.
@@ -177,7 +316,8 @@ fn numbered_frames(lines: &[String]) -> impl Iterator<Item = &str> {
 }
 
 fn sanitizer_frame(lines: &[String]) -> Option<Place> {
-    numbered_frames(lines).find_map(|function| own_frame(function, ""))
+    let own = Vec::from_iter(lines.iter().filter(|line| !is_of_runtime(line)).cloned());
+    numbered_frames(&own).find_map(|function| own_frame(function, ""))
 }
 
 /// The function that a signal has interrupted, in the stack that a signal handler has printed.

@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use logs::fatal_lines::{Alarm, FatalLines};
+use logs::fatal_lines::{Alarm, FatalLines, is_rust_panic};
+use nix::errno::Errno;
 use nix::sys::signal::Signal;
 use platform::NodeId;
 use report::log_level::{LogLevel, log_level};
@@ -10,9 +11,9 @@ use report::log_lines::{self, Line};
 use report::words::shorten;
 use systems::LogRules;
 
-use super::crash_report::{CrashReport, LINES_MAX, last_java_function};
+use super::crash_report::{CrashReport, LINES_MAX, error_above_stack, last_trace_place};
 use super::expected_errors::Expected;
-use super::node_logs::{CONTINUED, RAISED_IN, SENTENCE_MAX, plain};
+use super::node_logs::{CONTINUED, RAISED_IN, SENTENCE_MAX, plain, tail};
 use crate::failure::{CRASH, Failure, Signature};
 
 /// Lines at the end of a log in which the cause of an exit is looked for. A stack trace follows it.
@@ -92,7 +93,7 @@ pub(in crate::run) fn in_log(
     let mut open: Option<(Severity, Passage)> = None;
     for line in log_lines::all(log) {
         open.iter_mut().for_each(|(_, passage)| passage.add(&line.text));
-        if let Some(severity) = severity(&line, reader.read(&line.text), expected, rules) {
+        if let Some(severity) = severity(log, &line, reader.read(&line.text), expected, rules) {
             close(open.replace((severity, Passage::new(line, &reader))));
         }
     }
@@ -101,6 +102,7 @@ pub(in crate::run) fn in_log(
 }
 
 fn severity(
+    log: &Path,
     line: &Line,
     alarm: Option<Alarm>,
     expected: &Expected,
@@ -116,10 +118,39 @@ fn severity(
     match alarm {
         _ if rules.is_expected(text.trim_end()) => None,
         _ if rules.is_fatal(text.trim_end()) => Some(Severity::Defect),
-        Some(Alarm::Defect) => Some(Severity::Defect),
+        Some(Alarm::Defect) => (!is_disk_panic(log, line, expected)).then_some(Severity::Defect),
         Some(Alarm::Fatal) => (!may_end).then_some(Severity::Fatal),
         None => (!may_fail && is_error()).then_some(Severity::Error),
     }
+}
+
+/// Whether `line` begins a Rust panic that follows a disk fault and quotes the error which that fault
+/// has injected. Such a panic is the program's way to give up on its disk.
+pub(in crate::run) fn is_disk_panic(log: &Path, line: &Line, expected: &Expected) -> bool {
+    let quotes = |text: &str, error: &Errno| {
+        let (code, name) = (*error as i32, format!("{error:?}"));
+        let (words, kind) = match error {
+            Errno::ENOSPC => ("No space left on device", "StorageFull"),
+            _ => ("Input/output error", name.as_str()),
+        };
+        let forms = [words, &format!("(os error {code})"), &format!("Os {{ code: {code},")];
+        forms.iter().any(|form| text.contains(form))
+            || text.split(|sign: char| !sign.is_alphanumeric()).any(|it| it == name || it == kind)
+    };
+    if expected.disk_errors.is_empty()
+        || !is_rust_panic(&line.text)
+        || !expected.after_disk_faults.iter().any(|part| part.contains(&line.offset))
+    {
+        return false;
+    }
+    // Since Rust 1.73 the message begins in the next line. Its causes may follow it.
+    let first_lines = if line.text.ends_with(':') { 2 } else { 1 };
+    let is_of_message = |(number, Line { text, .. }): &(usize, Line)| {
+        *number < first_lines || text.is_empty() || text.starts_with(' ') || text == "Caused by:"
+    };
+    let mut message =
+        log_lines::since(log, line.offset).take(LINES_MAX).enumerate().take_while(is_of_message);
+    message.any(|(_, line)| expected.disk_errors.iter().any(|error| quotes(&line.text, error)))
 }
 
 /// Reads a growing log, and looks for lines that are a failure under any fault, such as a panic.
@@ -128,19 +159,33 @@ pub(in crate::run) struct DefectScanner {
     reader: FatalLines,
     /// The offset of the last line that was read.
     last_line: Option<u64>,
+    /// The offset of the latest panic whose message was given time to arrive.
+    awaited: Option<u64>,
 }
 
 impl DefectScanner {
     /// Whether the log has got such a line since the last call.
-    pub(in crate::run) fn finds_defect(&mut self, log: &Path, rules: &LogRules) -> bool {
+    pub(in crate::run) fn finds_defect(
+        &mut self,
+        log: &Path,
+        expected: &Expected,
+        rules: &LogRules,
+    ) -> bool {
         let known = self.last_line;
         let lines = log_lines::since(log, known.unwrap_or_default());
-        lines.filter(|line| Some(line.offset) > known).any(|line| {
+        for line in lines.filter(|line| Some(line.offset) > known) {
+            // The message that excuses a panic may not be written yet, so the next call decides.
+            let may_be_excused = !expected.disk_errors.is_empty() && is_rust_panic(&line.text);
+            if may_be_excused && self.awaited.replace(line.offset) != Some(line.offset) {
+                break;
+            }
             self.last_line = Some(line.offset);
-            let severity =
-                severity(&line, self.reader.read(&line.text), &Expected::default(), rules);
-            matches!(severity, Some(Severity::Defect))
-        })
+            let alarm = self.reader.read(&line.text);
+            if matches!(severity(log, &line, alarm, expected, rules), Some(Severity::Defect)) {
+                return true;
+            }
+        }
+        false
     }
 }
 
@@ -167,7 +212,7 @@ pub(in crate::run) fn of_exit(node: NodeId, status: Option<i32>, log: &Path, fro
 }
 
 /// The last alarming line. A program that exits on purpose may give its reason in any form, so there
-/// its last line will do.
+/// the error above a final stack trace will do, or else its last line.
 fn last_words(log: &Path, from: u64, is_on_purpose: bool) -> Option<Passage> {
     let mut lines =
         Vec::from_iter(log_lines::last(log, LAST_LINES).filter(|line| line.offset >= from));
@@ -179,20 +224,33 @@ fn last_words(log: &Path, from: u64, is_on_purpose: bool) -> Option<Passage> {
             last = Some(Passage::new(line.clone(), &reader));
         }
     }
+    if last.is_some() || !is_on_purpose {
+        return last;
+    }
     lines.retain(|line| !line.text.trim().is_empty());
+    let texts = Vec::from_iter(lines.iter().map(|line| line.text.clone()));
+    if let Some(position) = error_above_stack(&texts) {
+        let mut passage = Passage::new(lines[position].clone(), &FatalLines::default());
+        texts[position + 1..].iter().for_each(|line| passage.add(line));
+        return Some(passage);
+    }
     // Consul and the store write one more line after their error.
     let is_error = |line: &&Line| {
         line.text.contains("[ERROR]") || line.text.to_lowercase().starts_with("error: ")
     };
-    let plain =
-        lines.iter().rev().take(2).find(is_error).or(lines.last()).filter(|_| is_on_purpose);
-    last.or_else(|| {
-        let mut passage = Passage::new(plain?.clone(), &reader);
-        passage.function = passage.function.or_else(|| {
-            last_java_function(&Vec::from_iter(lines.iter().map(|line| line.text.clone())))
-        });
-        Some(passage)
-    })
+    let plain = lines.iter().rev().take(2).find(is_error).or(lines.last())?;
+    let mut passage = Passage::new(plain.clone(), &reader);
+    passage.function = passage.function.or_else(|| last_trace_place(&texts));
+    Some(passage)
+}
+
+/// The last `count` lines of a log. If a stack trace has pushed the error out of them, as many lines
+/// from that error on.
+pub(crate) fn final_lines(log: &Path, count: usize) -> String {
+    let tail_start = log_lines::last(log, count).next().map_or(0, |line| line.offset);
+    let error = last_words(log, 0, true).map(|passage| passage.first.offset);
+    let Some(start) = error.filter(|start| *start < tail_start) else { return tail(log, count) };
+    Vec::from_iter(log_lines::since(log, start).take(count).map(|line| line.text)).join("\n")
 }
 
 /// The failure of a node whose child process has crashed.
@@ -217,7 +275,7 @@ pub(in crate::run) fn reported(sentence: String) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::run::logs::node_logs::{excerpt, quotes, tail};
+    use crate::run::logs::node_logs::{excerpt, quotes};
 
     fn findings_in_log(
         node: NodeId,
@@ -226,6 +284,46 @@ mod tests {
         rules: &LogRules,
     ) -> Vec<String> {
         crate::failure::sentences(&in_log(node, log, expected, rules))
+    }
+
+    /// Each case in the file is a line `=== SIGNATURE`, and the output of a program that has crashed.
+    #[test]
+    fn real_crashes_of_each_runtime_are_named_by_their_error_and_their_own_frame() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        for case in include_str!("real_crashes.txt").split("\n=== ").skip(1) {
+            let (expected, output) = case.split_once('\n').unwrap();
+            std::fs::write(&log, format!("serving\n{output}\n")).unwrap();
+            let exit = of_exit(NodeId(1), Some(1), log.path(), 0);
+            let signature = Signature { ended: None, ..exit.signature.clone() };
+            assert_eq!(signature.to_string(), format!("crash: {expected}"), "{output}");
+            let quoted = final_lines(log.path(), 3);
+            assert!(quoted.lines().any(|line| quotes(exit.sentence(), line)), "{quoted}");
+        }
+    }
+
+    #[test]
+    fn a_panic_is_excused_only_by_the_injected_error_in_its_own_message() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let after_disk_faults = std::iter::once(0..1).collect();
+        let expected =
+            Expected { after_disk_faults, disk_errors: vec![Errno::EIO], ..Expected::default() };
+        let (panic, rules) = ("thread 'a' panicked at a.rs:1:1:\n", LogRules::default());
+        for (message, is_defect) in [
+            ("Os { code: 5, kind: Uncategorized, message: \"I/O error\" }", false),
+            ("sync\n\nCaused by:\n    Input/output error (os error 5)", false),
+            ("sync: EIO", false),
+            ("No space left on device (os error 28)", true),
+            ("no vote\nWARN Input/output error", true),
+            (&format!("EIO\n{panic}EIO"), true),
+        ] {
+            let mut scanner = DefectScanner::default();
+            std::fs::write(&log, panic).unwrap();
+            assert!(!scanner.finds_defect(log.path(), &expected, &rules));
+            std::fs::write(&log, format!("{panic}{message}\n")).unwrap();
+            let ends_run = (0..2).any(|_| scanner.finds_defect(log.path(), &expected, &rules));
+            let is_listed = !in_log(NodeId(1), log.path(), &expected, &rules).is_empty();
+            assert_eq!([ends_run, is_listed], [is_defect; 2], "{message}");
+        }
     }
 
     #[test]

@@ -2,11 +2,15 @@
 
 use std::ops::Range;
 
+use nix::errno::Errno;
+
 /// The parts of a log in which a healthy node may write alarming lines. Offsets are in bytes.
 #[derive(Debug, Default)]
 pub(in crate::run) struct Expected {
     /// Errors and fatal lines are expected here, because the node's disk has failed.
     pub(in crate::run) after_disk_faults: Vec<Range<u64>>,
+    /// The injected errors that excuse a Rust panic in those parts, if its message quotes one.
+    pub(in crate::run) disk_errors: Vec<Errno>,
     /// Fatal lines are expected from here on, because the node was removed or is shut down.
     pub(in crate::run) end_from: Option<u64>,
     /// Errors are expected outside of this part; none if the system must never log one.
@@ -20,6 +24,8 @@ pub(in crate::run) struct ExpectedErrors {
     during_faults: Vec<Range<u64>>,
     /// The parts that ended processes wrote after they had outlived errors of their disk.
     after_faults: Vec<Range<u64>>,
+    /// See [`Expected::disk_errors`].
+    pub(in crate::run) disk_errors: Vec<Errno>,
     /// The offset since which the current process has outlived such errors.
     outlived_since: Option<u64>,
     /// The offset at which the current process started.
@@ -66,6 +72,7 @@ impl ExpectedErrors {
     pub(in crate::run) fn expected(&self) -> Expected {
         Expected {
             after_disk_faults: self.parts(),
+            disk_errors: self.disk_errors.clone(),
             end_from: self.may_end_since,
             errors_outside: self.quiet.clone(),
         }

@@ -31,7 +31,8 @@ pub use self::control::ClusterControl;
 pub(crate) use self::services::{REPORT_INTERVAL, WAITING};
 use super::first_change::demote_and_promote;
 use crate::failure::Failure;
-use crate::run::logs::expected_errors::ExpectedErrors;
+use crate::run::logs::crashes::is_disk_panic;
+use crate::run::logs::expected_errors::{Expected, ExpectedErrors};
 use crate::run::prepare::upgrade::{NodeProgram, NodePrograms, Upgrade};
 use crate::run::process::overtime;
 use crate::run::watchers::log_watch::QuietParts;
@@ -430,7 +431,10 @@ impl Cluster {
             return;
         }
         let _turn = self.restarting.lock();
-        if !self.killed().contains(&node) && self.has_expected_end(node) && !self.has_finished(node)
+        let is_killed = self.killed().contains(&node);
+        if !is_killed
+            && (self.end_after_disk_panic(node)
+                || self.has_expected_end(node) && !self.has_finished(node))
         {
             tracing::info!("{node} ended in an expected way, and is started again");
             if !self.is_of_earlier_release {
@@ -440,6 +444,31 @@ impl Cluster {
                 tracing::warn!("start {node}: {error}");
             }
         }
+    }
+
+    /// Kills a node that has given up on its disk with a Rust panic, and returns whether it did. Such
+    /// a panic may end only its thread, and leave a process that serves nothing.
+    fn end_after_disk_panic(&self, node: NodeId) -> bool {
+        let (expected, log) = (self.expected(node), self.log(node));
+        let process = self.platform.process();
+        if expected.disk_errors.is_empty()
+            || !self.with_expected_errors(node, |expected| expected.may_give_up())
+            || !matches!(process.state(node), ProcessState::Running { .. })
+        {
+            return false;
+        }
+        self.flush_log(node);
+        let start = self.log_starts.lock().get(&node).copied().unwrap_or(0);
+        if !report::log_lines::since(&log, start).any(|line| is_disk_panic(&log, &line, &expected))
+        {
+            return false;
+        }
+        self.killed().insert(node);
+        process.kill(node).inspect_err(|error| tracing::warn!("kill {node}: {error}")).is_ok()
+    }
+
+    pub(in crate::run) fn expected(&self, node: NodeId) -> Expected {
+        self.with_expected_errors(node, |expected| expected.expected())
     }
 
     fn has_expected_end(&self, node: NodeId) -> bool {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use nemesis::fault::{FaultKind, Requirement};
+use nemesis::fault::{FAULTS, FaultKind, Requirement, split_faults};
 use nemesis::faults::{MEMBERSHIP, SNAPSHOT, TRANSFER, WIPE};
 use systems::{Adapter, Operator};
 use workloads::history::Value;
@@ -64,6 +64,32 @@ pub(crate) fn missing_fault(description: &Adapter, kind: &FaultKind) -> Option<&
     }
     let fault = OPERATOR_FAULTS.iter().find(|fault| fault.kind == kind)?;
     (!description.has_operator(fault.operator)).then_some(fault.reason)
+}
+
+/// Whether a fault would show only that the nodes keep no data, as the description has declared.
+pub(crate) fn needs_kept_data(description: &Adapter, kind: &FaultKind) -> bool {
+    // A custom workload can override the value of `[node]`, which the empty name asks for.
+    let mut workloads = description.offered_workloads().into_iter().map(|it| it.name).chain([""]);
+    kind.forgets && !workloads.any(|name| description.keeps_data(name))
+}
+
+/// The faults that `all` in this list does not stand for, because the nodes keep no data. A fault
+/// that the list also names is not among them.
+pub(crate) fn omitted_faults(description: &Adapter, list: &str) -> Vec<&'static FaultKind> {
+    let names = Vec::from_iter(split_faults(list).into_iter().map(|(name, _)| name));
+    let is_implied = |kind: &FaultKind| names.contains(&"all") && !names.contains(&kind.name);
+    FAULTS.iter().copied().filter(|it| is_implied(it) && needs_kept_data(description, it)).collect()
+}
+
+/// Tells the user why these [`omitted_faults`] are left out.
+pub(crate) fn note_omitted_faults(kinds: &[&FaultKind]) {
+    if !kinds.is_empty() {
+        platform::output::note(&format!(
+            "note: `keeps-data = false` leaves out the faults that restart a node or need its disk: {}\n\
+             hint: name one in --faults to get it",
+            Vec::from_iter(kinds.iter().map(|kind| kind.name)).join(", ")
+        ));
+    }
 }
 
 /// The reason why the system of a run cannot have it, on one line; none if it can.

@@ -134,8 +134,10 @@ impl ResolvedRun {
             spec.workload = description.offered_workloads()[0].name.to_owned();
         }
         let workloads = workloads(&spec, &subject)?;
-        let faults = parse_faults(&spec.faults).map_err(|error| BadUsage(error.to_string()))?;
+        let mut faults = parse_faults(&spec.faults).map_err(|error| BadUsage(error.to_string()))?;
         let all_faults = is_all(&faults);
+        let omitted = super::fit::omitted_faults(description, &spec.faults);
+        faults.retain(|kind| !omitted.contains(kind));
         let promises = workloads.iter().map(|workload| promise(&spec, workload, description));
         let promises = promises.collect::<Result<Vec<_>, _>>()?;
         if let [only] = promises[..] {

@@ -75,7 +75,8 @@ impl<'a> CrashWatch<'a> {
             let has_panicked = |node: &NodeId| {
                 self.cluster.flush_log(*node);
                 let scanner = self.scanners.entry(*node).or_default();
-                scanner.finds_defect(&self.cluster.log(*node), description.log_rules())
+                let expected = self.cluster.expected(*node);
+                scanner.finds_defect(&self.cluster.log(*node), &expected, description.log_rules())
             };
             let panicked = self.cluster.nodes().iter().copied().find(has_panicked);
             if let Some(node) = panicked.or_else(|| self.exited_node()) {

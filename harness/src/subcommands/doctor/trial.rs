@@ -21,10 +21,10 @@ use tokio::runtime::Handle;
 
 use super::checklist::{Checklist, Failure, Halted, TAIL_LINES};
 use super::session;
+use crate::run::logs::crashes::final_lines;
 use crate::run::nodes::cluster::{Cluster, ClusterControl, ClusterError, FOREGROUND_HINT, WAITING};
 use crate::scenario;
 
-use crate::run::logs::node_logs;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::process::stop::Stop;
 use crate::run::records::run_folder::RunFolder;
@@ -34,8 +34,6 @@ use crate::run::{self, ChosenPlatform};
 const SLOW_START: Duration = Duration::from_secs(10);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
-/// Number of lines at the end of a log in which its last error is looked for.
-const TRACE_LINES: usize = 100;
 /// Most characters of a logged error.
 const ERROR_MAX: usize = 160;
 
@@ -389,17 +387,7 @@ impl Trial {
         if !log.exists() {
             return failure;
         }
-        let end = node_logs::tail(&log, TAIL_LINES);
-        // A long stack trace, as that of Node.js, pushes its error out of the last lines.
-        let is_error = |text: &String| {
-            !text.starts_with(char::is_whitespace) && text.to_lowercase().contains("error")
-        };
-        let error =
-            log_lines::last(&log, TRACE_LINES).map(|line| line.text).filter(is_error).last();
-        let error = error.filter(|_| !end.to_lowercase().contains("error")).unwrap_or_default();
-        failure
-            .quote(&format!("the last error in the log of {node}"), &error)
-            .quote(&format!("the end of the log of {node}"), &end)
+        failure.quote(&format!("the end of the log of {node}"), &final_lines(&log, TAIL_LINES))
     }
 
     /// Waits until a node answers and the cluster has a leader. A node that has ended fails at once.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use nemesis::NodeControl;
 use nemesis::pausable::PausableClients;
+use nix::errno::Errno;
 use platform::disk::{Disk, Usage};
 use platform::{NodeId, PlatformError, ProcessState};
 use systems::{
@@ -17,6 +18,9 @@ use systems::{
 use super::{Cluster, OPERATOR_TIMEOUT, leaders};
 use crate::run::logs::expected_errors::ExpectedErrors;
 use crate::run::phases::recovery::has_caught_up;
+
+/// The exit statuses of a Rust program that panics: the usual one, and that with `panic = "abort"`.
+const PANIC_STATUSES: [i32; 2] = [101, 134];
 
 /// The cluster and its clients, as the nemesis controls them.
 pub struct ClusterControl {
@@ -171,6 +175,17 @@ impl NodeControl for ClusterControl {
     fn outlived_disk_errors(&self, node: NodeId) {
         let offset = self.cluster.log_length(node);
         self.cluster.with_expected_errors(node, |expected| expected.outlived_errors(offset));
+    }
+
+    fn note_disk_error(&self, node: NodeId, errno: i32) {
+        if PANIC_STATUSES.into_iter().any(|status| self.gives_up_with(status)) {
+            let error = Errno::from_raw(errno);
+            self.cluster.with_expected_errors(node, |expected| expected.disk_errors.push(error));
+        }
+    }
+
+    fn end_after_disk_panic(&self, node: NodeId) -> bool {
+        self.cluster.end_after_disk_panic(node)
     }
 
     fn restart_if_given_up(&self, node: NodeId) {

@@ -21,7 +21,7 @@ impl Cluster {
         if self.is_of_earlier_release {
             return;
         }
-        let expected = self.with_expected_errors(node, |expected| expected.expected());
+        let expected = self.expected(node);
         let may_give_up = expected.end_from.is_some()
             || expected.after_disk_faults.iter().any(|part| part.end == u64::MAX);
         let ends = self.platform.process().take_signalled_children(node);

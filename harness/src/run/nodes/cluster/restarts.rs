@@ -8,7 +8,7 @@ use systems::service::RestartPolicy;
 
 use super::Cluster;
 use crate::failure::Failure;
-use crate::run::logs::node_logs::tail;
+use crate::run::logs::crashes::final_lines;
 
 /// The time for which a node must run. Docker too counts a start as successful from then on.
 const STAY_UP: Duration = Duration::from_secs(10);
@@ -234,7 +234,7 @@ impl Cluster {
                     continue;
                 }
             };
-            let line = platform::output::one_line(&tail(&self.log(node), 1));
+            let line = platform::output::one_line(&final_lines(&self.log(node), 1));
             let error = format!(
                 "it ends with status {status}{}{line}",
                 if line.is_empty() { "" } else { ": " }

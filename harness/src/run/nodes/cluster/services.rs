@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::time::{Duration, sleep, timeout};
 
 use super::{Cluster, ClusterError};
-use crate::run::logs::node_logs::tail;
+use crate::run::logs::crashes::final_lines;
 use crate::run::process::overtime;
 
 /// Pause between two health checks of a starting node, and between two looks for nodes that have ended.
@@ -175,7 +175,7 @@ impl Cluster {
         let of_node = |node: &NodeId| {
             let failing = self
                 .failing_since(*node)
-                .map(|_| format!("it keeps ending: {}", tail(&self.log(*node), 1)));
+                .map(|_| format!("it keeps ending: {}", final_lines(&self.log(*node), 1)));
             let reason = failing.or_else(|| starting.get(node).cloned())?;
             Some(format!("{node} of {} ({reason})", self.service_of(*node).name))
         };
@@ -297,7 +297,7 @@ impl Cluster {
         let completed = overtime::timeout(service.start_timeout, complete).await;
         self.starting.lock().remove(&node);
         completed.map_err(|_| {
-            let lines = tail(&self.log(node), TAIL_LINES);
+            let lines = final_lines(&self.log(node), TAIL_LINES);
             let heading = if lines.is_empty() { "" } else { "; its log ends with:\n" };
             self.not_ready(service, &format!("{node}: {reason}{heading}{lines}"))
         })
@@ -333,7 +333,7 @@ impl Cluster {
         let of_service = (self.services.len() > 1)
             .then(|| format!("{node} is of the service {}", self.service_of(node).name));
         let hints = of_service.into_iter().chain(hint).chain(self.system.start_hint(node));
-        let tail = tail(&log, TAIL_LINES)
+        let tail = final_lines(&log, TAIL_LINES)
             + &String::from_iter(hints.map(|hint| format!("\nhint: {hint}")));
         ClusterError::NodeDied { node, status, tail, log: log.display().to_string() }
     }
