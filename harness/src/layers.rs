@@ -43,7 +43,7 @@ const INNER: [Inner; 3] = [
             &["detection", "judging", "finished"],
             &["phases", "watchers", "load", "nodes"],
             &["prepare", "process", "records", "sealed_world", "spec"],
-            &["combined", "fail_fast", "logs", "read_only"],
+            &["combined", "fail_fast", "logs", "read_only", "visibility"],
         ],
     },
     Inner {

@@ -1,6 +1,6 @@
 //! Chooses the signatures that an accepted entry lists for a group of failures.
 
-use crate::failure::Signature;
+use crate::failure::{CRASH, Signature};
 
 /// The signatures of a group of failures, split into the two lists of an accepted entry.
 #[derive(Debug, Default)]
@@ -27,7 +27,10 @@ impl EntrySignatures {
             let is_general = signature.may_mask_others()
                 && !lead.may_mask_others()
                 && group.iter().any(is_more_exact)
-                || signature.is_stale_read() && !lead.is_stale_read();
+                || signature.is_stale_read() && !lead.is_stale_read()
+                || lead.is_loss() && !signature.is_loss()
+                // A later panic or an exit, in a run in which the first panic is accepted.
+                || lead.check == CRASH && signature != lead;
             let list = if is_general { &mut self.consequences } else { &mut self.failures };
             for form in signature.and_milder() {
                 if !list.contains(&form) {

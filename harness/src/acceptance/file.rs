@@ -57,10 +57,13 @@ impl AcceptedFile {
 
     /// Reads the accepted findings. A missing file is an error only if `--accepted` named it.
     pub(crate) fn read(&self) -> Result<Accepted, BadUsage> {
-        if self.path.is_none() && self.path().symlink_metadata().is_err() {
-            return Ok(Accepted::default());
-        }
-        self.parse(&self.text()?)
+        Ok(self.read_if_present()?.unwrap_or_default())
+    }
+
+    /// Like [`AcceptedFile::read`], but tells a missing file from an empty one.
+    pub(crate) fn read_if_present(&self) -> Result<Option<Accepted>, BadUsage> {
+        let is_present = self.path.is_some() || self.path().symlink_metadata().is_ok();
+        is_present.then(|| self.parse(&self.text()?)).transpose()
     }
 
     /// Appends `entry` to the file, or overwrites the entry at the position `replaced`. The rest of
@@ -149,6 +152,22 @@ mod tests {
     const RELEASED: &str = "[[accepted]]\nissue = 'old'\n[accepted.finding]\ntitle = 'Crash'\nsystem = 'db'\n\
         [accepted.finding.needs]\nfaults = ['restart']\nsettings = []\n# why\n[[accepted.finding.symptoms]]\n\
         kind = 'crash: # logged: panic: page # is lost'\nanomalies = []\nquoted = true\n[accepted.scenario]\nformat = 1\n";
+
+    #[test]
+    fn the_example_in_the_manual_accepts_its_panic_with_the_exit() {
+        let page = include_str!("../../../docs/reference/suites.md");
+        let example = page.split("```toml\n").find(|it| it.contains("[[accepted]]")).unwrap();
+        let accepted = AcceptedFile::default().parse(example.split("```").next().unwrap()).unwrap();
+        let panic =
+            "check = 'crash', message = 'panicked: segment # is lost', location = 'src/log.rs'";
+        let mut run = Evidence::example(
+            &["kill", "sync=off"],
+            &[panic, &format!("{panic}, ended = 'status 101'")],
+        );
+        run.conditions.system = "my-store".to_owned();
+        run.consequences = vec![(run.failures[1].clone(), vec![run.failures[0].clone()])];
+        assert_eq!(accepted.remaining(&run), []);
+    }
 
     #[test]
     fn an_old_entry_holds_is_called_wide_and_is_replaced_in_its_place() {

@@ -31,7 +31,7 @@ pub(crate) use self::entry_signatures::EntrySignatures;
 pub(crate) use self::file::AcceptedFile;
 pub(crate) use self::leave_out::LeftOut;
 pub(crate) use self::report::EntryReport;
-use crate::failure::{ANY, CRASH, Evidence, FaultsAndSettings, RunConditions, Signature};
+use crate::failure::{ANY, CRASH, Evidence, FaultsAndSettings, RECOVERY, RunConditions, Signature};
 use crate::run::RunSpec;
 use crate::run::process::command_line;
 use crate::scenario::{Identity, Rate, Scenario};
@@ -49,6 +49,9 @@ pub(crate) struct Entry {
     pub(crate) system: String,
     /// The fault classes that a run must all have had for the entry to apply.
     pub(crate) faults: BTreeSet<FaultClass>,
+    /// Further sets of fault classes, each of which a run may have had in place of `faults`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) or_faults: Vec<BTreeSet<FaultClass>>,
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) settings: BTreeSet<String>,
     /// Minimum number of nodes of a run to which the entry applies.
@@ -137,8 +140,8 @@ impl Entry {
         Label { title: self.title.clone(), issue: self.issue.clone() }
     }
 
-    /// Whether `run` has the entry's system, enough nodes, and an item of `leave_out` if that list
-    /// has any.
+    /// Whether `run` tests the entry's system with enough nodes. If `leave_out` lists triggers of the
+    /// defect, the run must also have had one of these triggers.
     fn applies_to(&self, run: &RunConditions) -> bool {
         self.system == run.system
             && self.nodes_min.zip(run.nodes).is_none_or(|(least, nodes)| nodes >= least)
@@ -157,11 +160,51 @@ impl Entry {
             && !failure.is_stale_read()
             && !self.is_documented
             && self.released.is_none();
+        let had_trigger = [&self.faults].into_iter().chain(&self.or_faults).any(|faults| {
+            had.meet(&FaultsAndSettings { faults: faults.clone(), settings: self.settings.clone() })
+                && (!needs_same_class || faults.is_subset(&had.faults))
+        });
+        // A signature has no node, so the list cannot tell the hang of the crashed node from that of another
+        // node. `Evidence::consequences` can.
+        let may_be_unrelated = failure.check == RECOVERY
+            && !self.is_documented
+            && self.failures.iter().all(|it| it.check == CRASH);
         self.applies_to(&run.conditions)
-            && had.meet(&self.needs())
-            && (!needs_same_class || self.faults.is_subset(&had.faults))
+            && had_trigger
             && (lists(&self.failures, failure)
-                || lists(&self.consequences, failure) && has_occurred())
+                || lists(&self.consequences, failure) && has_occurred() && !may_be_unrelated)
+    }
+
+    /// Whether the entry is the user's own, and lists `failure` of `system` under any faults.
+    pub(crate) fn lists(&self, system: &str, failure: &Signature) -> bool {
+        !self.is_documented
+            && self.system == system
+            && self.failures.iter().any(|own| own.covers(failure))
+    }
+
+    /// Widens the entry so that it also accepts what `other` accepts.
+    pub(crate) fn widened_by(mut self, other: Entry) -> Entry {
+        if other.faults != self.faults && !self.or_faults.contains(&other.faults) {
+            self.or_faults.push(other.faults);
+        }
+        // A setting stays a condition only if both entries name it, with the values of both.
+        let names = |settings: &BTreeSet<String>, setting: &str| {
+            settings
+                .iter()
+                .any(|own| FaultsAndSettings::name_of(own) == FaultsAndSettings::name_of(setting))
+        };
+        let all = &self.settings | &other.settings;
+        self.settings = all
+            .into_iter()
+            .filter(|it| names(&self.settings, it) && names(&other.settings, it))
+            .collect();
+        for (own, new) in
+            [(&mut self.failures, other.failures), (&mut self.consequences, other.consequences)]
+        {
+            let new = Vec::from_iter(new.into_iter().filter(|it| !own.contains(it)));
+            own.extend(new);
+        }
+        self
     }
 
     /// Explains why the entry cannot apply to any run of `system` with the `constant` settings.
@@ -298,12 +341,19 @@ impl Entry {
 }
 
 impl Accepted {
-    /// The first entry that suppresses `failure` in `run`. A failed recovery that follows exits of
-    /// nodes is suppressed only if all those exits are.
+    /// The first entry that suppresses `failure` in `run`. A failure that only followed from crashes
+    /// is suppressed if all those crashes are.
     pub(crate) fn entry_for(&self, failure: &Signature, run: &Evidence) -> Option<&Entry> {
         let first = |failure: &Signature, run: &Evidence| {
             self.entries.iter().find(|entry| entry.suppresses(failure, run))
         };
+        let causes =
+            run.consequences.iter().filter(|(it, _)| it == failure).flat_map(|(_, causes)| causes);
+        if let Some(Some(entry)) =
+            causes.into_iter().try_fold(None, |_, cause| first(cause, run).map(Some))
+        {
+            return Some(entry);
+        }
         if failure.follows_exit() {
             let mut exits =
                 run.failures.iter().filter(|it| it.check == CRASH && it.ended == failure.ended);

@@ -46,6 +46,23 @@ impl Accepted {
         }
     }
 
+    /// Joins the entries of another shard. An entry that only one shard had is dropped, because it would
+    /// hide failures of the other shard. Documented behaviour and placeholders cannot do that.
+    pub(crate) fn join_shard(&mut self, other: Accepted) {
+        let is_harmless = |entry: &Entry| entry.is_documented || entry.failures.is_empty();
+        let text = |entry: &Entry| serde_json::to_string(entry).ok();
+        let others = Vec::from_iter(other.entries.iter().map(text));
+        self.entries.retain(|entry| is_harmless(entry) || others.contains(&text(entry)));
+        self.entries.extend(other.entries.into_iter().filter(is_harmless));
+    }
+
+    /// Replaces the user's entries with those of `file`, so that a deleted entry accepts nothing any more.
+    pub(crate) fn replace_with(&mut self, file: &Accepted) {
+        let is_listed = |entry: &Entry| file.entries.iter().any(|it| it.label() == entry.label());
+        self.entries.retain(|it| it.is_documented || it.failures.is_empty() && is_listed(it));
+        self.entries.extend(file.entries.iter().cloned());
+    }
+
     pub(crate) fn has_placeholder(&self, label: &Label) -> bool {
         self.entries.iter().any(|entry| entry.failures.is_empty() && entry.label() == *label)
     }

@@ -280,7 +280,7 @@ pub(crate) fn crash_points(runs: &ChildRuns, args: &CrashPointsSpec) -> anyhow::
 
     driver.run(&mut source, JobLimits { jobs, ..JobLimits::ONE_AT_A_TIME })?;
     let evaluation = driver.evaluation();
-    if evaluation.counts.valid > 0 && evaluation.failures().next().is_none() {
+    if evaluation.counts.valid > 0 && evaluation.failing_findings().next().is_none() {
         let specs = vec![subject.applied_to(search.spec.clone())];
         let tests_disks = args.crash == CrashKind::PowerLoss;
         driver.run_controls(&[ControlGroup {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::history::History;
 use super::{CampaignFacts, Evaluation, ItemKind, Journal, Request, evaluate};
-use crate::acceptance::Accepted;
+use crate::acceptance::{Accepted, Entry};
 use crate::executor::shards::Part;
 use crate::outcome::UsualLines;
 use crate::run::process::command_line;
@@ -62,10 +62,18 @@ impl Campaign {
     pub(crate) fn append(&mut self, other: Campaign) {
         self.journal.append(other.journal);
         self.request.add(other.request);
-        self.accepted.entries.extend(other.accepted.entries);
+        self.accepted.join_shard(other.accepted);
         self.seconds = self.seconds.max(other.seconds);
         self.history.commits.extend(other.history.commits);
         self.usual_lines.join(other.usual_lines);
+    }
+
+    /// Applies the `file` of accepted findings that `merge` has read. Without a file, the entries that all
+    /// shards had stay in force.
+    pub(crate) fn accept_merged(&mut self, file: Option<&Accepted>) {
+        file.iter().for_each(|file| self.accepted.replace_with(file));
+        let labels = BTreeSet::from_iter(self.accepted.entries.iter().map(Entry::label));
+        self.journal.entry_reports.retain(|it| file.is_none() || labels.contains(&it.label));
     }
 
     /// The campaign of the shard `part`, with the paths that its runs get in the folder `merged`.

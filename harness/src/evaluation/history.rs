@@ -166,7 +166,7 @@ impl<'a> ComparedCampaign<'a> {
             finding.signature().is_wrong_data()
                 && self
                     .evaluation
-                    .failures()
+                    .failing_findings()
                     .any(|it| it.signature().is_wrong_data() && it.cases().contains(case))
         };
         // A suite's case always has the same faults, but a search chooses them at random.

@@ -7,6 +7,7 @@ use report::words;
 use serde::{Deserialize, Serialize};
 
 use super::Request;
+use crate::acceptance::Accepted;
 use crate::failure::{RECOVERY, Signature};
 use crate::grouping::Finding;
 
@@ -26,6 +27,8 @@ pub(crate) struct Item {
     pub(crate) title: String,
     /// The checker's or the system's sentence about a failure, or a hint on how to fix or waive the item.
     pub(crate) detail: Option<String>,
+    /// For a finding, the operations of the counterexample, one line each.
+    pub(crate) operations: Vec<String>,
     /// Further lines about the item, which pages show only on a click.
     pub(crate) reasons: Vec<String>,
     /// For a finding or a regression, whether earlier campaigns had it too.
@@ -36,6 +39,8 @@ pub(crate) struct Item {
     pub(crate) cases: BTreeSet<String>,
     /// For a finding, all failures of its runs.
     pub(crate) failures: BTreeSet<Signature>,
+    /// For a finding, the link of an entry that accepts the same failure under other faults or settings.
+    pub(crate) accepted_elsewhere: Option<String>,
     /// The path of the item's own page, relative to the campaign's folder.
     pub(crate) page: Option<String>,
     /// A shell command that repeats the run quoted in `detail`, in a fresh checkout.
@@ -77,6 +82,8 @@ pub(crate) enum Novelty {
     #[default]
     New,
     Ongoing,
+    /// This campaign tested the failure's cases and did not hit it. Only `confirm` can show that a rare
+    /// failure is really gone.
     Gone,
     /// An earlier campaign had the failure, and this campaign did not test its cases.
     NotRun,
@@ -113,11 +120,13 @@ impl Item {
             exit,
             title,
             detail: None,
+            operations: Vec::new(),
             reasons: Vec::new(),
             age: None,
             runs: 0,
             cases: BTreeSet::new(),
             failures: BTreeSet::new(),
+            accepted_elsewhere: None,
             page: None,
             command: None,
         }
@@ -134,7 +143,12 @@ impl Item {
     }
 
     /// The row of a finding that is not accepted.
-    pub(super) fn of_finding(number: usize, finding: &Finding, request: &Request) -> Item {
+    pub(super) fn of_finding(
+        number: usize,
+        finding: &Finding,
+        request: &Request,
+        accepted: &Accepted,
+    ) -> Item {
         let failures = finding.profile.failures.clone();
         let (kind, exit) = if finding.is_suspected {
             (ItemKind::Suspect(number), Exit::Unknown)
@@ -167,7 +181,13 @@ impl Item {
                 .into_iter()
                 .find(|it| !it.is_empty())
                 .cloned(),
+            operations: quoted.primary().operations.clone(),
             runs: finding.run_count(),
+            accepted_elsewhere: accepted
+                .entries
+                .iter()
+                .find(|it| it.lists(&finding.profile.system, finding.signature()))
+                .map(|it| it.issue.clone()),
             page: Some(finding_file(number, "html")),
             reasons,
             cases,

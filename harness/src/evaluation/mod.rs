@@ -88,9 +88,9 @@ pub(crate) fn evaluate(
     //    Only the scenarios of accepted findings are no runs in this sense: they are expected to fail.
     let mut unaccepted =
         Vec::from_iter((1..).zip(&findings).filter(|(_, it)| it.accepted().is_none()));
-    unaccepted.sort_by_key(|(_, finding)| finding.needs_posix());
+    unaccepted.sort_by_key(|(_, finding)| (finding.needs_posix(), !finding.signature().is_loss()));
     let mut items = Vec::from_iter(
-        unaccepted.iter().map(|(number, it)| Item::of_finding(*number, it, request)),
+        unaccepted.iter().map(|(number, it)| Item::of_finding(*number, it, request, accepted)),
     );
     let has_findings = !items.is_empty();
     let has_crash =
@@ -229,7 +229,7 @@ impl Evaluation {
     }
 
     /// The findings that make the campaign invalid: those that are neither accepted nor suspected.
-    pub(crate) fn failures(&self) -> impl Iterator<Item = &Finding> {
+    pub(crate) fn failing_findings(&self) -> impl Iterator<Item = &Finding> {
         self.findings.iter().filter(|finding| finding.is_failure())
     }
 

@@ -361,8 +361,11 @@ impl FindingJson {
         let example = RunOutcome { ended_after: self.after, ..example };
         let about = FailureId { run: example.id, index: 0 };
         let smaller = self.shrunk.as_ref().map(|shrunk| {
-            let only_lead =
-                OccurrenceJson { own: vec![self.lead.clone()], ..OccurrenceJson::default() };
+            let only_lead = OccurrenceJson {
+                own: vec![self.lead.clone()],
+                run: example.evidence.clone(),
+                ..OccurrenceJson::default()
+            };
             Arc::new(self.described(self.outcome(&only_lead), shrunk))
         });
         let explanation = Explanation {

@@ -14,8 +14,8 @@ pub(crate) const SEED_LIMIT: u64 = 1_000_000_000;
 /// Maximum number of seeds to try for one run.
 const SEEDS_TRIED_MAX: usize = 50;
 
-/// The first seed from `seed` on whose fault plan injects every requested kind of fault at least
-/// once without overlap, or `seed` itself if none is found. Overlapping faults can prevent each
+/// Tries `seed` and the following seeds, and returns the first whose fault plan injects every requested
+/// kind of fault at least once without overlap, or else `seed`. Overlapping faults can prevent each
 /// other's effect or its confirmation, and the run would be inconclusive.
 pub(crate) fn conclusive_seed(spec: &RunSpec, seed: u64) -> u64 {
     first_seed(spec, seed).unwrap_or(seed)

@@ -48,8 +48,8 @@ pub(crate) struct Rerun {
 }
 
 impl RerunOptions {
-    /// Gives this process the programs that made the run: the image of its harness, in which the command starts
-    /// again, or its kept files. Must be called while the process has one thread.
+    /// Restores the environment of the recorded `run`: restarts this command in the run's container image,
+    /// or restores the files that were saved with the run. Must be called while the process has one thread.
     pub(crate) fn enter_world(&self, run: &Path) -> anyhow::Result<()> {
         if self.adapter.is_none() {
             let info = recorded_run::info(run)?;

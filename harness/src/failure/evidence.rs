@@ -8,7 +8,7 @@ use nemesis::FaultClass;
 use report::exit_code::Exit;
 use serde::{Deserialize, Serialize};
 
-use super::{FaultsAndSettings, Signature};
+use super::{Failure, FaultsAndSettings, Signature};
 
 /// The checks that are inconclusive if a fault had no effect, or overlapped with no operation.
 const FAULT_CHECKS: [&str; 2] = ["faults", "exercised-under-fault"];
@@ -25,6 +25,10 @@ pub(crate) struct Evidence {
     /// cause.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) early: Vec<EarlyFailure>,
+    /// Each failure that only followed from crashes of the run, with those crashes; see
+    /// [`Failure::caused_by`].
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) consequences: Vec<(Signature, Vec<Signature>)>,
     #[serde(rename = "gaps")]
     pub(crate) inconclusive: Vec<InconclusiveCheck>,
 }
@@ -97,6 +101,12 @@ impl FaultEffects {
 }
 
 impl Evidence {
+    pub(crate) fn set_failures(&mut self, failures: &[Failure]) {
+        self.failures = failures.iter().map(|it| it.signature.clone()).collect();
+        let caused = failures.iter().filter(|it| !it.caused_by.is_empty());
+        self.consequences = caused.map(|it| (it.signature.clone(), it.caused_by.clone())).collect();
+    }
+
     /// The exit status that the run gets on its own, if none of its failures is accepted.
     pub(crate) fn exit(&self) -> Exit {
         match self.violations().next() {
@@ -179,6 +189,11 @@ impl Evidence {
         let conditions = RunConditions {
             system: "db".to_owned(),
             had: FaultsAndSettings::example(had),
+            faults: had
+                .iter()
+                .filter(|it| FaultClass::of(it).is_some())
+                .map(ToString::to_string)
+                .collect(),
             workloads: ["register".to_owned()].into(),
             ..RunConditions::default()
         };

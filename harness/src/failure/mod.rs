@@ -45,7 +45,7 @@ pub(crate) const START: &str = "start";
 pub(crate) const STARVED: &str = "starved";
 pub(crate) const TERMS: &str = "terms";
 
-/// The check name under which a run is inconclusive if the harness failed or left no results.
+/// The name of the check that makes a run inconclusive if the harness itself failed or left no results.
 pub(crate) const HARNESS: &str = "harness";
 /// The check name under which a run is inconclusive if it exited with a usage error (254).
 pub(crate) const USAGE: &str = "usage";
@@ -54,10 +54,20 @@ pub(crate) const USAGE: &str = "usage";
 const STATUS: &str = "status";
 
 /// The anomalies that prove that the system lost data.
-pub(crate) const LOSSES: [&str; 3] = ["lost-element", "lost-row", "lost-write"];
+pub(crate) const LOSSES: [&str; 3] = ["lost-element", "lost-row", LOST_WRITE];
+/// The anomaly of an acknowledged write that no node shows, even after the time to catch up.
+pub(crate) const LOST_WRITE: &str = "lost-write";
+/// A counter's name for [`LOST_WRITE`].
+pub(crate) const COUNTER_TOO_LOW: &str = "counter-too-low";
+/// The anomaly of an acknowledged write that some nodes show, and that another node never shows.
+pub(crate) const REPLICA_BEHIND: &str = "replica-behind";
+/// The anomaly of a read that returned a state from before the restart of its node.
+pub(crate) const WENT_BACK: &str = "went-back";
 /// The anomaly of a history that is linearizable except that reads returned outdated values.
 pub(crate) const STALE_READ: &str = "stale-read";
 /// The anomaly of a violation of linearizability for which no more specific anomaly was found.
+pub(crate) const IMPOSSIBLE_RESULT: &str = "impossible-result";
+/// The name under which earlier releases reported every violation of linearizability but stale reads.
 pub(crate) const NOT_LINEARIZABLE: &str = "not-linearizable";
 /// The anomaly of a read that returned a value which no client had written.
 pub(crate) const UNWRITTEN_VALUE: &str = "unwritten-value";
@@ -116,13 +126,49 @@ pub(crate) struct Failure {
     /// counterexample ends later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) violated_by: Option<u64>,
+    /// Whether a read missed a write, and the run cannot tell whether that write was late or lost.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) may_be_loss: bool,
+    /// The crashes from which this failure followed, such as the first panic of the same process. Empty
+    /// for a failure that stands on its own.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) caused_by: Vec<Signature>,
+    /// Whether this crash is the first that the process logged which ran at the end of the run. The
+    /// node's exit or failed recovery then follows from this crash.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_first_of_last_process: bool,
 }
 
 impl Failure {
     /// Creates a failure without a counterexample in the history, such as a crash.
     pub(crate) fn new(signature: Signature, node: Option<NodeId>, sentence: String) -> Failure {
         let check = Check::new(&signature.check, Verdict::Invalid, sentence);
-        Failure { signature, node, span: None, check, log_offset: None, violated_by: None }
+        Failure {
+            signature,
+            node,
+            span: None,
+            check,
+            log_offset: None,
+            violated_by: None,
+            may_be_loss: false,
+            caused_by: Vec::new(),
+            is_first_of_last_process: false,
+        }
+    }
+
+    /// Adds a later failure with the same signature. The result has causes only if both had some, and
+    /// shows a failure without a cause if there is one.
+    pub(crate) fn add_repetition(&mut self, other: Failure) {
+        let is_first_of_last_process =
+            self.is_first_of_last_process || other.is_first_of_last_process;
+        if other.caused_by.is_empty() && !self.caused_by.is_empty() {
+            *self = other;
+        } else if !self.caused_by.is_empty() {
+            self.caused_by.extend(other.caused_by);
+            self.caused_by.sort();
+            self.caused_by.dedup();
+        }
+        self.is_first_of_last_process = is_first_of_last_process;
     }
 
     /// Creates the failure that the first anomaly or counterexample of `check` shows.

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use systems::ClientFailure;
 
 use super::{
-    COMMANDS, CRASH, LOSSES, NOT_LINEARIZABLE, RECOVERY, REPLICAS, SPIN, STALE_READ, START, STATUS,
-    VANISHED_WRITE,
+    COMMANDS, COUNTER_TOO_LOW, CRASH, IMPOSSIBLE_RESULT, LOSSES, LOST_WRITE, NOT_LINEARIZABLE,
+    RECOVERY, REPLICA_BEHIND, REPLICAS, SPIN, STALE_READ, START, STATUS, VANISHED_WRITE, WENT_BACK,
 };
 
 /// The wildcard that matches any text in a field of a [`Signature`]. Users can write it in the file
@@ -17,8 +17,9 @@ pub(crate) const ANY: &str = "{any}";
 /// The suffix that marks a [`Signature::location`] as the function in which a fatal signal arrived.
 pub(crate) const SIGNAL_LOCATION_SUFFIX: &str = "()";
 /// Anomalies that every failure of their check has, and that therefore do not tell defects apart.
-const UNSPECIFIC_ANOMALIES: [&str; 7] = [
+const UNSPECIFIC_ANOMALIES: [&str; 8] = [
     NOT_LINEARIZABLE,
+    IMPOSSIBLE_RESULT,
     "causal-reverse",
     "duplicate-id",
     "not-sequential",
@@ -26,6 +27,9 @@ const UNSPECIFIC_ANOMALIES: [&str; 7] = [
     "two-holders",
     "unbounded-staleness",
 ];
+/// The anomalies that earlier releases reported together as [`NOT_LINEARIZABLE`].
+const KINDS_OF_NOT_LINEARIZABLE: [&str; 4] =
+    [LOST_WRITE, REPLICA_BEHIND, WENT_BACK, IMPOSSIBLE_RESULT];
 /// Adya's anomalies that are cycles of dependencies between transactions.
 const CYCLES: [&str; 5] = ["G0", "G1c", "G-single", "G-nonadjacent", "G2-item"];
 /// The suffixes of the forms of a cycle, from the most severe to the mildest. The milder forms are
@@ -102,6 +106,9 @@ impl Signature {
         if let Some(message) = self.upgraded_message().filter(|_| self.message != seen.message) {
             return Signature { message: Some(message.to_owned()), ..self.clone() }.names(seen);
         }
+        if self.has_anomaly(&[NOT_LINEARIZABLE]) && seen.has_anomaly(&KINDS_OF_NOT_LINEARIZABLE) {
+            return Signature { anomaly: seen.anomaly.clone(), ..self.clone() }.names(seen);
+        }
         // Signatures stored by earlier releases lack the function in which a signal arrived.
         if self.location.is_none()
             && seen.location.as_ref().is_some_and(|it| it.ends_with(SIGNAL_LOCATION_SUFFIX))
@@ -137,17 +144,23 @@ impl Signature {
         }
     }
 
-    /// Whether accepting `self` also accepts `seen`: either `self` matches `seen`, or `self` is a
-    /// loss of acknowledged writes and `seen` the milder loss of an unacknowledged write.
+    /// Whether accepting `self` also accepts `seen`: either `self` matches `seen`, or `self` is a loss of
+    /// acknowledged writes and `seen` is one of the milder forms that a loss takes with other timing.
     pub(crate) fn covers(&self, seen: &Signature) -> bool {
-        let is_loss = self
-            .anomaly
-            .as_deref()
-            .is_some_and(|it| it == NOT_LINEARIZABLE || LOSSES.contains(&it));
+        let is_loss = self.is_loss() || self.has_anomaly(&[NOT_LINEARIZABLE]);
         self.names(seen)
             || is_loss
-                && seen.anomaly.as_deref() == Some(VANISHED_WRITE)
+                && seen.has_anomaly(&[VANISHED_WRITE, WENT_BACK, REPLICA_BEHIND])
                 && self.names(&Signature { anomaly: self.anomaly.clone(), ..seen.clone() })
+    }
+
+    pub(crate) fn has_anomaly(&self, anomalies: &[&str]) -> bool {
+        self.anomaly.as_deref().is_some_and(|it| anomalies.contains(&it))
+    }
+
+    /// Whether this failure is the loss of an acknowledged write.
+    pub(crate) fn is_loss(&self) -> bool {
+        self.has_anomaly(&LOSSES) || self.has_anomaly(&[COUNTER_TOO_LOW])
     }
 
     /// Whether this failure is a failed recovery that is explained by nodes having exited.
@@ -171,7 +184,9 @@ impl Signature {
             && own.len() == other.len()
             && own.iter().zip(&other).filter(|(own, other)| own != other).count() == 1;
         let message = if is_alike { &seen.message } else { &self.message };
-        Signature { message: message.clone(), ..self.in_any_workload() }.names(seen)
+        // Each workload has its own name for a lost write.
+        self.is_loss() && seen.is_loss()
+            || Signature { message: message.clone(), ..self.in_any_workload() }.names(seen)
     }
 
     fn details(&self) -> [&Option<String>; 6] {
@@ -181,7 +196,11 @@ impl Signature {
     /// A pattern that matches this failure in any workload. For a stale read the pattern also
     /// matches any check, because that anomaly means the same in all of them.
     pub(crate) fn in_any_workload(&self) -> Signature {
-        let check = if self.is_stale_read() { String::new() } else { self.check.clone() };
+        let check = if self.has_anomaly(&[STALE_READ, WENT_BACK]) {
+            String::new()
+        } else {
+            self.check.clone()
+        };
         Signature { check, workload: None, ..self.clone() }
     }
 
@@ -190,10 +209,10 @@ impl Signature {
     pub(crate) fn and_milder(&self) -> Vec<Signature> {
         let with = |anomaly: String| Signature { anomaly: Some(anomaly), ..self.clone() };
         let anomaly = self.anomaly.as_deref().unwrap_or_default();
-        if self.is_stale_read() {
+        if self.has_anomaly(&[STALE_READ, WENT_BACK]) {
             return vec![self.in_any_workload()];
         }
-        if anomaly == NOT_LINEARIZABLE {
+        if self.has_anomaly(&[NOT_LINEARIZABLE, IMPOSSIBLE_RESULT]) {
             return vec![self.clone(), with(STALE_READ.to_owned())];
         }
         let forms = CYCLES.map(|cycle| CYCLE_SUFFIXES.map(|suffix| format!("{cycle}{suffix}")));
@@ -204,10 +223,10 @@ impl Signature {
     }
 
     /// This signature with its anomaly replaced by `stale-read`, the mildest violation of
-    /// linearizability. `None` unless the anomaly is `stale-read` or `not-linearizable`.
+    /// linearizability. `None` for any other kind of failure.
     pub(crate) fn as_stale_read(&self) -> Option<Signature> {
-        let is_violation =
-            self.is_stale_read() || self.anomaly.as_deref() == Some(NOT_LINEARIZABLE);
+        let is_violation = self.has_anomaly(&[STALE_READ, NOT_LINEARIZABLE])
+            || self.has_anomaly(&KINDS_OF_NOT_LINEARIZABLE);
         is_violation.then(|| Signature { anomaly: Some(STALE_READ.to_owned()), ..self.clone() })
     }
 

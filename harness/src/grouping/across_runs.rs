@@ -56,6 +56,7 @@ pub(crate) fn group_into_findings(
     // Experiments on different runs may have arrived at the same trigger.
     let mut joined = Vec::new();
     groups.into_iter().for_each(|group| add_group(&mut joined, group));
+    join_ambiguous_reads_to_losses(&mut joined);
     let mut findings =
         Vec::from_iter(joined.into_iter().map(|group| Finding::new(group, &context)));
 
@@ -88,6 +89,24 @@ fn add_group(groups: &mut Vec<OccurrenceGroup>, new: OccurrenceGroup) {
             known.occurrences.extend(new.occurrences);
         }
         None => groups.push(new),
+    }
+}
+
+/// If no run has shown that a missed write arrives late, but some run has proved a loss, then the reads
+/// that missed a write are most simply explained by that loss.
+fn join_ambiguous_reads_to_losses(groups: &mut Vec<OccurrenceGroup>) {
+    let is_ambiguous = |it: &OccurrenceGroup| {
+        it.profile.accepted.is_none() && it.occurrences.iter().all(|it| it.primary().may_be_loss)
+    };
+    for position in (0..groups.len()).rev() {
+        let reads = &groups[position];
+        let explains = |it: &OccurrenceGroup| it.profile.is_loss_that_explains(&reads.profile);
+        if let Some(loss) = groups.iter().position(explains).filter(|_| is_ambiguous(reads)) {
+            let reads = groups.remove(position);
+            let loss = &mut groups[loss - usize::from(loss > position)];
+            loss.profile.add(reads.profile);
+            loss.occurrences.extend(reads.occurrences);
+        }
     }
 }
 

@@ -9,7 +9,7 @@ use super::Occurrence;
 use super::across_runs::{FindingContext, OccurrenceGroup};
 use super::profile::Profile;
 use crate::acceptance::Label;
-use crate::failure::{FaultsAndSettings, RECOVERY, SPIN, START, Signature, Trigger};
+use crate::failure::{FaultsAndSettings, RECOVERY, SPIN, START, Signature, Trigger, title};
 use crate::outcome::{Explanation, FailureId, RunOutcome, RunPurpose};
 use crate::scenario::Rate;
 
@@ -157,6 +157,13 @@ impl Finding {
             .collect()
     }
 
+    /// Whether `accept` takes the finding without `--leave-out`. It refuses an entry that would turn a
+    /// check off in all runs.
+    pub(crate) fn can_be_accepted(&self) -> bool {
+        let had = &self.smallest.run.evidence.conditions.had;
+        !self.signature().is_whole_check() || !self.needs().unwrap_or(had).is_empty()
+    }
+
     /// Whether experiments and `shrink` can work on the finding.
     pub(crate) fn can_be_explained(&self) -> bool {
         self.is_failure()
@@ -200,7 +207,7 @@ impl Finding {
         format!("{title}{}", if self.needs_posix() { " (needs the disk model posix)" } else { "" })
     }
 
-    /// For example `needs a restart`. `None` if the finding has no files to experiment with.
+    /// For example `needs a restart`, or `seen with a kill and a pause` until that is known. `None` if the finding has no files to experiment with.
     pub(crate) fn describe_trigger(&self) -> Option<String> {
         let settings = || Vec::from_iter(self.common_settings());
         self.example.run.folder.as_ref().map(|_| match self.needs() {
@@ -208,7 +215,12 @@ impl Finding {
             None if self.signature().check == START && !settings().is_empty() => {
                 format!("occurred with {}", words::list(&settings()))
             }
-            None => "has a trigger that is not isolated".to_owned(),
+            None => {
+                let kinds = Vec::from_iter(
+                    self.smallest.run.evidence.conditions.faults.iter().map(String::as_str),
+                );
+                title::seen_with(&kinds)
+            }
         })
     }
 
@@ -260,6 +272,7 @@ fn best_example<'a>(
         let trigger = explanation.and_then(|it| it.trigger.as_ref());
         (
             it.run.folder.is_some(),
+            !it.primary().may_be_loss,
             // Only a simulated run repeats exactly, and can be traced.
             smallest.is_sealed,
             trigger.is_some_and(|trigger| profile.always_had(&trigger.needs)),

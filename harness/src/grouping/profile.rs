@@ -6,7 +6,7 @@ use nemesis::FaultClass;
 
 use super::Occurrence;
 use crate::acceptance::Label;
-use crate::failure::{FaultsAndSettings, RECOVERY, Signature, Trigger};
+use crate::failure::{FaultsAndSettings, RECOVERY, STALE_READ, Signature, Trigger, WENT_BACK};
 
 /// The distinct failures and faults of a finding's runs. Comparing these sets instead of the runs
 /// keeps the time for grouping linear in the number of runs.
@@ -85,6 +85,14 @@ impl Profile {
         self.system == other.system || self.system.is_empty() || other.system.is_empty()
     }
 
+    /// Whether this profile is an unaccepted loss whose trigger all runs of `other` had.
+    pub(super) fn is_loss_that_explains(&self, other: &Profile) -> bool {
+        self.primary.is_loss()
+            && self.accepted.is_none()
+            && self.has_system_of(other)
+            && self.explains(other)
+    }
+
     /// Whether the runs of two profiles of one campaign belong to one finding.
     pub(super) fn belongs_with(&self, other: &Profile) -> bool {
         if self.accepted.is_some() || other.accepted.is_some() {
@@ -110,8 +118,10 @@ impl Profile {
         // Many defects lead to the same anomaly, so wrong data needs the same trigger. Different
         // anomalies with the same trigger belong together only if some run had both.
         let occurred_together = self.includes(&other.primary) || other.includes(&self.primary);
-        let are_alike =
-            self.primary.is_stale_read() == other.primary.is_stale_read() && !own_needs.is_empty();
+        let are_alike = [STALE_READ, WENT_BACK]
+            .iter()
+            .all(|it| self.primary.has_anomaly(&[it]) == other.primary.has_anomaly(&[it]))
+            && !own_needs.is_empty();
         own_needs.faults == other_needs.faults && is_same_failure
             || own_needs == other_needs && occurred_together && are_alike
     }

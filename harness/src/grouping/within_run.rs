@@ -4,7 +4,9 @@
 use std::path::Path;
 
 use crate::acceptance::Accepted;
-use crate::failure::{CRASH, Failure, RECOVERY, REPLICAS, Signature};
+use crate::failure::{
+    CRASH, Failure, RECOVERY, REPLICA_BEHIND, REPLICAS, STALE_READ, Signature, WENT_BACK,
+};
 use crate::run::detection;
 use crate::run::detection::evidence;
 
@@ -21,16 +23,17 @@ pub(crate) struct FailureGroup {
     pub(crate) others: Vec<Failure>,
 }
 
-/// Groups the failures of one run by their probable cause: all wrong data forms one group, and so
-/// does each crash with the node's exit and the log lines in between. A failed recovery joins the
-/// first exit. Every other failure is a group of its own.
+/// Groups the failures of one run by their probable cause. Stale reads form one group, reads that went
+/// back form another, and all other wrong data a third. Each crash forms a group with its consequences.
+/// Every other failure is a group of its own.
 pub(crate) fn group_failures(mut failures: Vec<Failure>) -> Vec<FailureGroup> {
-    failures.sort_by_key(|failure| rank(&failure.signature));
+    failures.sort_by_key(|failure| (!failure.caused_by.is_empty(), rank(&failure.signature)));
     let mut groups: Vec<FailureGroup> = Vec::new();
     let exits = Vec::from_iter(failures.iter().filter(|it| it.signature.ended.is_some()).cloned());
     for failure in failures {
         let takes = |group: &&mut FailureGroup| {
-            group.shares_cause_with(&failure.signature)
+            group.signatures().iter().any(|own| failure.caused_by.contains(own))
+                || failure.caused_by.is_empty() && group.shares_cause_with(&failure.signature)
                 || group.has_exit_after(&failure)
                 || is_logged_after_crash(&failure, &group.lead, &exits)
         };
@@ -63,14 +66,24 @@ pub(crate) fn first_group(run: &Path, accepted: &Accepted) -> anyhow::Result<Opt
 fn rank(signature: &Signature) -> usize {
     let cause = CAUSAL_ORDER.iter().position(|cause| signature.anomaly.as_deref() == Some(cause));
     let later = match signature.check.as_str() {
+        _ if signature.is_loss() => return 0,
+        _ if signature.has_anomaly(&[REPLICA_BEHIND]) => return 1,
         REPLICAS => 2,
         _ if signature.is_stale_read() => 3,
+        // In a run with stale reads, these are the same reads as another checker sees them.
+        _ if is_form_of_staleness(signature) => 4,
         _ if signature.is_wrong_data() => usize::from(signature.is_whole_check()),
         CRASH => 4 + usize::from(signature.ended.is_some()),
         RECOVERY => 6,
         _ => 7,
     };
-    cause.unwrap_or(CAUSAL_ORDER.len() + later)
+    2 + cause.unwrap_or(CAUSAL_ORDER.len() + later)
+}
+
+/// Whether stale reads alone can cause this anomaly, such as a cycle that needs real-time order.
+fn is_form_of_staleness(signature: &Signature) -> bool {
+    signature.has_anomaly(&[STALE_READ, "stale-revision", "unbounded-staleness"])
+        || signature.anomaly.as_ref().is_some_and(|it| it.ends_with("-realtime"))
 }
 
 /// Whether the logged `line` is the message of `crash` followed by further fields, as Go's
@@ -128,11 +141,15 @@ impl FailureGroup {
                     && (*lead == Signature { ended: None, ..other.clone() }
                         || announces(lead, other))
             }
-            RECOVERY => {
-                lead.check == RECOVERY
-                    || self.signatures().iter().any(|own| own.check == CRASH && own.ended.is_some())
+            RECOVERY if other.follows_exit() => {
+                self.signatures().iter().any(|own| own.ended == other.ended)
             }
-            _ => lead.is_wrong_data() && other.is_wrong_data(),
+            RECOVERY => lead.check == RECOVERY,
+            _ if lead.has_anomaly(&[WENT_BACK]) || other.has_anomaly(&[WENT_BACK]) => {
+                lead.anomaly == other.anomaly
+            }
+            _ if lead.is_stale_read() => is_form_of_staleness(other),
+            _ => lead.is_wrong_data() && other.is_wrong_data() && !other.is_stale_read(),
         }
     }
 }

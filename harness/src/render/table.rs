@@ -37,7 +37,7 @@ impl Item {
             (ItemKind::Shard, _) => "incomplete",
             (_, Some(Novelty::New)) => "new",
             (_, Some(Novelty::Ongoing)) => "ongoing",
-            (_, Some(Novelty::Gone)) => "gone",
+            (_, Some(Novelty::Gone)) => "not seen",
             (_, Some(Novelty::NotRun)) => "not run",
             (_, None) => self.exit.word(),
         }
@@ -56,8 +56,27 @@ impl Item {
         self.detail.as_ref().map(|detail| one_line(&words::shorten(detail, maximum)))
     }
 
+    /// The quoted path of a finding's scenario file. A finding in the store's simulation has none.
+    fn scenario_in(&self, folder: &Path) -> Option<String> {
+        let (ItemKind::Finding(number) | ItemKind::Suspect(number)) = self.kind else {
+            return None;
+        };
+        let file = folder.join(finding_file(number, "toml"));
+        file.exists().then(|| command_line::quoted(file.as_os_str()))
+    }
+
+    /// If an entry accepts the same failure under other faults, the command that widens that entry.
+    fn widening(&self, scenario: &str) -> Option<String> {
+        let link = command_line::quoted(self.accepted_elsewhere.as_ref()?.as_ref());
+        let command = command_line::with_arguments(&[format!("accept {scenario} --issue {link}")]);
+        Some(format!(
+            "accepted only with other faults or settings; if it is the same bug, widen the entry: {command}"
+        ))
+    }
+
     fn lines(&self, folder: &Path) -> String {
         let mut lines = Vec::from_iter(self.short_detail());
+        lines.extend(self.operations.iter().take(NOTE_LINES_MAX).cloned());
         if let Some(age) =
             self.age.as_ref().filter(|it| it.last_good.is_some() || it.status == Novelty::Ongoing)
         {
@@ -67,8 +86,16 @@ impl Item {
         }
         lines.extend(self.reasons.iter().cloned());
         lines.extend(self.page.iter().map(|page| format!("page {}", folder.join(page).display())));
-        let command =
-            self.command.iter().filter(|it| self.kind != ItemKind::Past && it.len() <= COMMAND_MAX);
+        let scenario = self.scenario_in(folder);
+        lines.extend(scenario.iter().filter_map(|file| self.widening(file)));
+        // The scenario file has all options, which would fill the screen.
+        let short =
+            scenario.map(|file| command_line::with_arguments(&[format!("--scenario {file}")]));
+        let command = short
+            .iter()
+            .chain(&self.command)
+            .take(1)
+            .filter(|it| self.kind != ItemKind::Past && it.len() <= COMMAND_MAX);
         lines.extend(command.map(|command| format!("repeat: {command}")));
         let head = match self.kind {
             ItemKind::Finding(number) | ItemKind::Suspect(number) => format!("  {number}."),
@@ -79,7 +106,7 @@ impl Item {
         format!("{head} {}\n{lines}", one_line(&self.title))
     }
 
-    fn markdown_cells(&self, base: &str) -> [String; 6] {
+    fn markdown_cells(&self, base: &str, folder: &Path) -> [String; 6] {
         let fold =
             |name: &str, text: &str| format!("<details><summary>{name}</summary>{text}</details>");
         let mut what = format!("**{}**", escaped(&self.title));
@@ -87,6 +114,11 @@ impl Item {
         // `escaped` shortens a long text, so each clause is escaped separately.
         let whole = |text: String| Vec::from_iter(text.split_inclusive(';').map(escaped)).join(" ");
         what.extend(self.short_detail().map(|detail| format!("<br>{}", whole(detail))));
+        what.extend(
+            self.scenario_in(folder)
+                .and_then(|file| self.widening(&file))
+                .map(|it| format!("<br>{}", whole(it))),
+        );
         let reasons =
             Vec::from_iter(self.reasons.iter().take(NOTE_LINES_MAX).map(|it| escaped(it)));
         what.extend((!reasons.is_empty()).then(|| fold("reasons", &reasons.join("<br>"))));
@@ -179,19 +211,18 @@ impl Evaluation {
             );
         }
         text += &lines(&[suspects, rest].concat());
-        // A finding in a simulated cluster of the store has no scenario.
-        let mut scenarios = findings.iter().filter_map(|item| match item.kind {
-            ItemKind::Finding(number) => Some(folder.join(finding_file(number, "toml"))),
-            _ => None,
-        });
-        if let Some(scenario) = scenarios.find(|scenario| scenario.exists()) {
+        if let Some((item, file)) =
+            findings.iter().find_map(|item| Some((item, item.scenario_in(folder)?)))
+        {
             let program = command_line::program();
-            let file = command_line::quoted(scenario.as_os_str());
             text += &format!("next        {program} confirm {file}  # test your fix\n");
-            text += &format!(
-                "{:12}{program} accept {file} --issue LINK  # or record it as a known bug\n",
-                ""
-            );
+            if matches!(item.kind, ItemKind::Finding(number) if self.findings[number - 1].can_be_accepted())
+            {
+                text += &format!(
+                    "{:12}{program} accept {file} --issue LINK  # or record it as a known bug\n",
+                    ""
+                );
+            }
         }
         text
     }
@@ -210,8 +241,10 @@ impl Evaluation {
         });
         if !self.items.is_empty() {
             let base = base.unwrap_or_default();
-            summary
-                .table(HEAD, &Vec::from_iter(self.items.iter().map(|it| it.markdown_cells(&base))));
+            summary.table(
+                HEAD,
+                &Vec::from_iter(self.items.iter().map(|it| it.markdown_cells(&base, folder))),
+            );
         }
         summary.paragraph(totals);
         for Note { heading, total, lines, .. } in self.filled_notes() {

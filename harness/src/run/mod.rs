@@ -30,6 +30,7 @@ pub(crate) mod read_only;
 pub(crate) mod records;
 pub(crate) mod sealed_world;
 pub(crate) mod spec;
+mod visibility;
 pub(crate) mod watchers;
 
 use std::path::{Path, PathBuf};

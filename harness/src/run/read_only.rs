@@ -89,6 +89,10 @@ impl Generator for Limited {
         self.generator.lone_key(f)
     }
 
+    fn retire_key(&mut self, key: &Value) {
+        self.generator.retire_key(key);
+    }
+
     fn observe(&mut self, worker: usize, completion: &Event) {
         self.generator.observe(worker, completion);
     }

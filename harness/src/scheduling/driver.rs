@@ -124,7 +124,7 @@ impl<'a> Driver<'a> {
             let lacking_commands = BTreeSet::from_iter(
                 never_run.filter(|(name, _)| !is_waived(name)).map(|(_, case)| case),
             );
-            let may_pass = evaluation.failures().next().is_none();
+            let may_pass = evaluation.failing_findings().next().is_none();
             let cases = evaluation.counts.cases.iter().filter(|(case, counts)| {
                 round < RETRIES_MAX && counts.is_worth_retrying()
                     || may_pass && counts.valid > 0 && lacking_commands.contains(case.as_str())

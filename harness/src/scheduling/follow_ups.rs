@@ -315,8 +315,12 @@ impl FollowUps {
             explanation.are_experiments_done = true;
             explanation.trigger = trigger;
         }
-        // Further crashes and hangs are symptoms only of a crash or hang, and not of wrong data.
-        explanation.trigger.iter_mut().for_each(|it| it.symptoms.retain(|_| failure.is_outage()));
+        // One damaged state can lead to several crashes, but a crash and a hang under the same fault may
+        // well be two defects.
+        explanation
+            .trigger
+            .iter_mut()
+            .for_each(|it| it.symptoms.retain(|it| it.check == failure.check));
         recorder.record_explanation(explanation);
 
         for run in isolation

@@ -105,6 +105,7 @@ pub(super) fn read_smaller_run(
             &recorded_run::faults(&folder).unwrap_or_default(),
         )],
         command: scenario_command(&folder),
+        evidence: detection::evidence::of_run(&folder).unwrap_or_default(),
         portable_command: portable_scenario_command(&folder, &failure.signature)
             .unwrap_or_default(),
         folder: Some(below_root),
@@ -175,6 +176,7 @@ fn describe(folder: &Path, failure: &Failure, faults: &[FaultRecord]) -> RunFail
     RunFailure {
         title: title::of(failure, faults),
         summary: failure.sentence().to_owned(),
+        may_be_loss: failure.may_be_loss,
         guarantee: guarantee(folder, check).to_owned(),
         operations: failure.operations().iter().map(terminal::operation_line).collect(),
         explanation: failure.explanation().to_vec(),

@@ -84,7 +84,7 @@ fn run_phases(
     let plan = &hunt.search.plan;
     let world = plan.world;
     let mut baseline = plan.space.baseline();
-    baseline.may_seal &= world != Some(World::Real);
+    baseline.may_simulate &= world != Some(World::Real);
     driver.allow_experiments([(subject.name(), baseline)].into());
     driver.jobs = plan.places.busy();
     driver.finish_by = Some(budget.finish_by);
@@ -118,7 +118,7 @@ fn run_phases(
     let is_idle = evaluation.counts.runs == runs_before && !runs.is_stopped();
     // A shard may have used its budget before it was stopped, and a budget of 0 s only explains.
     let needs_runs = runs_before == 0 || hunt.shard.is_none() && !budget.search.is_zero();
-    if is_idle && needs_runs && evaluation.failures().next().is_none() {
+    if is_idle && needs_runs && evaluation.failing_findings().next().is_none() {
         output::note("no run fits into the budget\nhint: a larger --budget");
     }
     let stays_unfinished =

@@ -19,7 +19,7 @@ use crate::render::finding_page::FindingPages;
 pub(crate) fn merge(
     parts: &[Part],
     mut merged: Merged,
-    accepted: &Accepted,
+    accepted: Option<&Accepted>,
     folder: &CampaignFolders,
     night: &Path,
 ) -> anyhow::Result<MergedCampaign> {
@@ -44,8 +44,8 @@ pub(crate) fn merge(
         let fixed = state.settings.split(',').filter_map(|setting| setting.trim().split_once('='));
         let fixed = fixed.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         let reports = accepted
-            .entries
             .iter()
+            .flat_map(|it| &it.entries)
             .map(|it| EntryReport::new(it, it.mismatch(&state.system, &fixed)));
         state.campaign.journal.entry_reports.extend(reports);
         for plan in plans(&part.folder)? {
@@ -59,7 +59,7 @@ pub(crate) fn merge(
     let mut whole = whole.unwrap_or_else(|| State::new(String::new(), None, 0));
 
     whole.merged = Some(merged.clone());
-    whole.campaign.accepted.entries.extend(accepted.entries.iter().cloned());
+    whole.campaign.accept_merged(accepted);
     whole.campaign = whole.campaign.with_files_of(parts, night)?;
     // This machine may lack the programs.
     if let Some(listing) = parts

@@ -21,7 +21,7 @@ const NAMES_MAX: usize = 8_000;
 pub(super) fn render(state: &State, evaluation: &Evaluation, has_ended: bool) -> String {
     let gaps = &state.gaps();
     let news = state.curve();
-    let headline = match evaluation.failures().count() {
+    let headline = match evaluation.failing_findings().count() {
         0 => words::sentence(verdict_words(&evaluation)),
         count => words::counted(count as u64, "finding"),
     };

@@ -231,7 +231,7 @@ impl<'a> Hunt<'a> {
 
     /// Whether the search has as many findings as `--findings` asks for.
     fn has_enough(&self, evaluation: &Evaluation) -> bool {
-        self.budget.findings.is_some_and(|enough| evaluation.failures().count() >= enough)
+        self.budget.findings.is_some_and(|enough| evaluation.failing_findings().count() >= enough)
     }
 
     /// CPU time of the search and of its runs that have ended.

@@ -124,7 +124,7 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
     if shard.is_some() && state.campaign.journal.runs.is_empty() {
         state.write(&folder, &state.evaluate())?;
     }
-    let shard = shard.map(|shard| ShardRun::begin(&folder, shard)).transpose()?;
+    let shard = shard.map(|shard| ShardRun::resume_or_begin(&folder, shard)).transpose()?;
     let runs = ChildRuns::prepare()?;
     let mut driver = Driver::new(&runs, &folder, state.campaign.clone(), status::print);
     // The descriptions of built-in systems state what these runs would show.

@@ -36,7 +36,7 @@ impl Status {
                 Some(totals) => format!("functions: {totals}"),
                 None => format!("{} behaviours", count(state.corpus.behaviours.len() as u64)),
             };
-            let findings = counted(evaluation.failures().count() as u64, "finding");
+            let findings = counted(evaluation.failing_findings().count() as u64, "finding");
             format!(
                 "{used} of {budget} | {} | {reached} | {findings}",
                 counted(evaluation.counts.runs, "run")

@@ -18,7 +18,7 @@ use crate::explain::kept_test::{self, KeptTest};
 use crate::explain::oracle::Oracle;
 use crate::explain::rerun;
 use crate::explain::seeds::{SeedSweep, is_measured};
-use crate::failure::{Evidence, FaultEffects, RunConditions, Signature};
+use crate::failure::{Evidence, FaultEffects, FaultsAndSettings, RunConditions, Signature};
 use crate::grouping::{self, FailureGroup};
 use crate::run::detection::evidence;
 use crate::run::prepare::subject::Subject;
@@ -31,7 +31,7 @@ pub(crate) struct AcceptArgs {
     /// the link of an entry to write anew
     finding: PathBuf,
 
-    /// Link to your issue about the defect
+    /// Link to your issue about the defect; an entry with this link and the same failure is widened
     #[arg(long, value_name = "LINK")]
     issue: Option<String>,
 
@@ -41,7 +41,7 @@ pub(crate) struct AcceptArgs {
     leave_out: Vec<LeftOut>,
 
     /// Time limit for the runs that isolate its trigger, if that is not known yet
-    #[arg(long, default_value = "20m", value_parser = duration, value_name = "TIME")]
+    #[arg(long, default_value = "1m", value_parser = duration, value_name = "TIME")]
     budget: Duration,
 
     #[command(flatten)]
@@ -113,6 +113,16 @@ pub(crate) fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
         .map_or(&args.leave_out, |old| &old.leave_out)
         .clone();
     needs.iter().try_for_each(|needs| entry.check_width(needs)).map_err(BadUsage)?;
+    let is_same_bug = |old: &Entry| {
+        old.issue == entry.issue
+            && old.released.is_none()
+            && old.lists(&entry.system, &entry.failures[0])
+    };
+    let widened = accepted.entries.iter().position(is_same_bug).filter(|_| position.is_none());
+    if let Some(position) = widened {
+        entry = accepted.entries[position].clone().widened_by(entry);
+    }
+    let position = position.or(widened);
     let mut text = lines(&entry, needs.map(|needs| needs.to_string()));
     file.write(entry, position)?;
     if args.finding.is_dir() {
@@ -123,7 +133,7 @@ pub(crate) fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
     Ok(Tally::done())
 }
 
-/// An entry that strikes the failures of this finding already.
+/// An entry that suppresses the failures of this finding already.
 fn covering<'a>(given: &KeptTest, accepted: &'a Accepted) -> Option<&'a Entry> {
     let finding = &given.finding;
     let run = evidence::of_run(&given.origin).ok().or_else(|| {
@@ -148,6 +158,10 @@ fn lines(entry: &Entry, needs: Option<String>) -> String {
     text.extend(entry.consequences.iter().map(|failure| format!("and with it {failure}\n")));
     text += &format!("in runs     that had {}\n", entry.needs())
         .replace("that had no fault", "with any faults");
+    for faults in entry.or_faults.iter().cloned() {
+        text +=
+            &format!("or in runs  that had {}\n", FaultsAndSettings { faults, ..entry.needs() });
+    }
     text.extend(
         entry
             .too_wide_warning()

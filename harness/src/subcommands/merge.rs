@@ -70,7 +70,7 @@ impl Found {
 
 /// Merges each suite and search of which there are shards.
 pub(crate) fn run(args: &MergeArgs) -> anyhow::Result<Tally> {
-    let accepted = args.accepted.read()?;
+    let accepted = args.accepted.read_if_present()?;
     let mut found = Found::default();
     for folder in &args.folders {
         let before = found.parts.len() + found.problems.len();
@@ -99,7 +99,7 @@ pub(crate) fn run(args: &MergeArgs) -> anyhow::Result<Tally> {
         let current = without_merged_shards(parts, &merged_nights(&folder));
         for reason in &current.stale {
             output::result(&format!(
-                "{}: no new night\nincomplete  {}\nhint: delete the shards of work that you no longer run\n",
+                "{}: no new night\nincomplete  {}\nhint: delete the shards of work that you no longer run, or merge them again with another --out\n",
                 output::one_line(&group),
                 output::one_line(reason)
             ));
@@ -107,7 +107,7 @@ pub(crate) fn run(args: &MergeArgs) -> anyhow::Result<Tally> {
         tally.add_gaps(current.stale.len());
         for mut round in shard_sets(current.parts) {
             round.problems.extend(found.problems.iter().cloned());
-            tally.add(merge_round(&group, round, &accepted, args.regressions, &folder)?);
+            tally.add(merge_round(&group, round, accepted.as_ref(), args.regressions, &folder)?);
         }
     }
     output::result(&format!("exit code {}\n", tally.exit_code()));
@@ -125,7 +125,7 @@ fn merged_nights(folder: &CampaignFolders) -> Vec<Merged> {
 fn merge_round(
     group: &str,
     ShardSet { parts, problems }: ShardSet,
-    accepted: &Accepted,
+    accepted: Option<&Accepted>,
     regressions: RegressionArgs,
     folder: &CampaignFolders,
 ) -> anyhow::Result<Exit> {

@@ -21,7 +21,7 @@ use crate::executor::shards::{Merged, MergedCampaign, Part};
 pub(crate) fn merge(
     parts: &[Part],
     mut merged: Merged,
-    accepted: &Accepted,
+    accepted: Option<&Accepted>,
     options: RegressionArgs,
     folder: &CampaignFolders,
     night: &CampaignFolder,
@@ -60,11 +60,9 @@ pub(crate) fn merge(
 
     let earlier = records(folder.all());
     let mut campaign = std::mem::take(&mut whole.campaign);
-    campaign.accepted.entries.extend(accepted.entries.iter().cloned());
-    campaign
-        .journal
-        .entry_reports
-        .extend(accepted.entries.iter().map(|it| EntryReport::new(it, None)));
+    campaign.accept_merged(accepted);
+    let entries = accepted.iter().flat_map(|it| &it.entries);
+    campaign.journal.entry_reports.extend(entries.map(|it| EntryReport::new(it, None)));
     let mut campaign = campaign.with_files_of(parts, &night.path)?;
     let evaluation = campaign.evaluate(&CampaignFacts::default());
     FindingPages::default().write(&night.path, &mut campaign, &evaluation, &|_| Vec::new())?;

@@ -177,7 +177,7 @@ impl Selection {
         }
         // The pages link to the trends from the first run on.
         record.write_trends(&home, &night, &earlier)?;
-        let shard = shard.map(|shard| ShardRun::begin(&night.path, shard)).transpose()?;
+        let shard = shard.map(|shard| ShardRun::resume_or_begin(&night.path, shard)).transpose()?;
         // A shard learns from merged nights, and its page links to its own earlier runs.
         let merged_nights = shard.as_ref().map(|_| records(nights.all()));
         let history = merged_nights.as_ref().unwrap_or(&earlier);

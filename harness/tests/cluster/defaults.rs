@@ -30,7 +30,7 @@ pub(crate) fn tests() -> Vec<Test> {
 const RUN: &str = "--adapter=replicas.toml --world=sealed --seed=1 --faults=none --time-limit=1s";
 
 /// A folder with `replicas.toml`, which has this further line.
-fn replicas(switch: &str, line: &str) -> TestFolder {
+pub(crate) fn replicas(switch: &str, line: &str) -> TestFolder {
     let dir = TestFolder::new();
     let description = format!(
         r#"

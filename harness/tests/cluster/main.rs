@@ -47,6 +47,7 @@ mod machine;
 mod manual;
 mod named_faults;
 mod nights;
+mod one_finding_per_defect;
 mod one_judge;
 mod other_machines;
 mod own_faults;
@@ -96,6 +97,7 @@ fn tests() -> Vec<test_runner::Test> {
         bugs::tests(),
         published_bugs::tests(),
         nights::tests(),
+        one_finding_per_defect::tests(),
         one_judge::tests(),
         interrupted::tests(),
         ended::tests(),

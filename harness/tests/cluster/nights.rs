@@ -103,7 +103,7 @@ fn a_failure_outlasts_later_nights() {
     let (next, page) = night(&dir, 0, "suite small.toml --jobs=1 --budget=16s");
     let first = &json(&next.join("record.json"))["runs"][0];
     assert_eq!((&first["case"], &first["seed"]), (&runs[1]["case"], &runs[1]["seed"]));
-    assert!(page.contains("| gone | **Lost write"), "{page}");
+    assert!(page.contains("| not seen | **Lost write"), "{page}");
 
     dir.expect_run(0, &["site"]);
     let exported = histories(&dir, "site/index.html");
@@ -191,7 +191,7 @@ fn a_search_tries_earlier_findings_again() {
 
     night(&dir, 2, "hunt --adapter=store.toml --from-latest --budget=1s");
     let (repaired, page) = night(&dir, 0, &format!("{hunt} --from-latest"));
-    assert!(page.contains("| gone |"), "{page}");
+    assert!(page.contains("| not seen |"), "{page}");
     let mut runs = fs::read_dir(repaired.join("runs")).expect("it has runs").flatten();
     assert!(runs.any(|run| run.path().to_string_lossy().ends_with(&format!("-{seed}"))));
     let after = json(&repaired.join("hunt.json"));

@@ -7,6 +7,8 @@ Usage: replicas.py ADDRESS FIRST_ADDRESS SWITCH
   empty      followers answer reads, but never copy anything
   joins      like reads, but a follower exits unless n1 leads at its start, which takes a second
   serial     like reads, but n1 serves 50 operations a second
+  forgets    like reads, but n1 acknowledges every 20th write without making it
+  fifth      like outside, but a fifth node exits at its start
   floods     like reads, but all nodes stop answering and flood each other after 2 s
 """
 
@@ -39,6 +41,7 @@ class Node:
         self.leads = address == first
         self.began = time.monotonic()
         self.values: Message = {}
+        self.writes = 0
         self.lock = threading.Lock()
 
     def follow(self) -> None:
@@ -67,13 +70,16 @@ class Node:
             return {"type": "fail", "error": "not the leader"}
         with self.lock:
             time.sleep(0.02 if self.switch == "serial" else 0)
-            if not is_read:
+            self.writes += not is_read
+            if not is_read and (self.switch != "forgets" or self.writes % 20):
                 self.values[key] = request["value"]
             return {"type": "ok", "value": self.values.get(key)}
 
 
 def serve(address: str, first: str, switch: str) -> None:
-    node = Node(address, first, switch)
+    if switch == "fifth" and ".5:" in address:
+        sys.exit("at most four nodes")
+    node = Node(address, first, "outside" if switch == "fifth" else switch)
     if switch == "joins" and address != first and not ask(first, {"op": "status"})["leads"]:
         sys.exit("n1 does not lead yet")
 

@@ -85,6 +85,12 @@ impl Generator for HotKeyGenerator {
         }
     }
 
+    fn retire_key(&mut self, key: &Value) {
+        if *key == hot(self.hot) {
+            self.operations = OPERATIONS_PER_HOT_KEY;
+        }
+    }
+
     fn observe(&mut self, _worker: usize, completion: &Event) {
         if completion.kind != EventKind::Ok || completion.key != Some(hot(self.hot)) {
             return;

@@ -5,6 +5,8 @@
 
 use std::collections::VecDeque;
 
+use history::Value;
+
 use super::GeneratorOptions;
 
 /// Number of operations on a key before its group moves to a new one. Counterexamples and searches
@@ -91,6 +93,13 @@ impl KeyGroups {
         group.operations += 1;
         self.credit += 1;
         fresh
+    }
+
+    /// Lets the group that uses `key` move to a new key at its next operation.
+    pub(super) fn retire(&mut self, key: &Value) {
+        for group in self.groups.iter_mut().filter(|group| key.as_u64() == Some(group.key)) {
+            group.operations = OPERATIONS_PER_KEY;
+        }
     }
 
     /// A new key that belongs to no group, unless there have been too many.

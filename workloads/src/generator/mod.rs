@@ -84,6 +84,11 @@ pub trait Generator: Send {
         None
     }
 
+    /// Asks the generator to write `key` no more, because a read of it has missed an acknowledged write.
+    /// The final reads can then tell whether that write is lost or only late.
+    #[doc(hidden)]
+    fn retire_key(&mut self, _key: &Value) {}
+
     /// Reports the completion of an operation of `worker`, so that later operations can build on
     /// it.
     fn observe(&mut self, worker: usize, completion: &Event);

@@ -148,6 +148,13 @@ impl Generator for RegisterGenerator {
         (f == "write").then(|| self.keys.lone_key())?.map(Value::from)
     }
 
+    fn retire_key(&mut self, key: &Value) {
+        // With repeated values, a read that seems to be behind may have seen a write that is still open.
+        if self.kind != Kind::FewValues {
+            self.keys.retire(key);
+        }
+    }
+
     fn observe(&mut self, worker: usize, completion: &Event) {
         if completion.f == "cas" {
             self.cas_failures += u64::from(completion.kind == EventKind::Fail);

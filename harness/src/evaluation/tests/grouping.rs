@@ -32,10 +32,7 @@ fn follow_up(purpose: RunPurpose, failures: &[&str]) -> Arc<RunOutcome> {
 fn a_run_without_the_needed_fault_gets_its_own_finding() {
     let runs: [(&[&str], &[&str]); 2] = [(&["power-loss"], &[LOST]), (&["kill"], &[LOST])];
     assert_eq!(triggers(&with_triggers(&runs, 0)).len(), 1);
-    assert_eq!(
-        triggers(&with_triggers(&runs, 1)),
-        ["needs a power loss", "has a trigger that is not isolated"]
-    );
+    assert_eq!(triggers(&with_triggers(&runs, 1)), ["needs a power loss", "seen with a kill"]);
 }
 
 #[test]
@@ -79,6 +76,49 @@ fn an_entry_takes_only_the_runs_with_its_faults_out_of_a_finding() {
         Vec::from_iter(result.findings.iter().map(|it| (it.is_failure(), it.run_count()))),
         [(false, 1), (true, 1)]
     );
+}
+
+#[test]
+fn lost_writes_stand_first_and_an_accepted_stale_read_does_not_cover_them() {
+    let back = "check = 'linearizable', anomaly = 'went-back'";
+    let items =
+        finished(&campaign([run(&[PANIC]), run(&[STALE, back, LOST, "anomaly = 'reliable'"])]))
+            .items;
+    let titles = Vec::from_iter(
+        items.iter().map(|it| (it.title.split(' ').next().unwrap(), it.failures.len())),
+    );
+    assert_eq!(titles, [("Lost", 2), ("Crash", 1), ("Read", 1)]);
+}
+
+#[test]
+fn a_read_that_may_show_a_loss_joins_the_loss_unless_a_stale_read_is_proved() {
+    let stale = |may_be_loss| {
+        let mut run = outcome("a", &["pause"], &[STALE]);
+        run.failures[0].may_be_loss = may_be_loss;
+        run
+    };
+    let counts = |runs: Vec<RunOutcome>| {
+        Vec::from_iter(finished(&campaign(runs)).items.iter().map(|it| it.runs))
+    };
+    assert_eq!(counts(vec![stale(true), run(&[LOST])]), [2]);
+    assert_eq!(counts(vec![stale(true), run(&[LOST]), stale(false)]), [1, 2]);
+}
+
+#[test]
+fn a_failure_under_another_fault_names_its_entry_until_that_is_widened() {
+    let mut campaign =
+        campaign([outcome("a", &["disk-error"], &[PANIC]), outcome("a", &["disk-full"], &[PANIC])]);
+    campaign.accepted.entries = vec![Entry::example(&["disk-full"], &[PANIC])];
+    assert_eq!(
+        finished(&campaign).items[0].accepted_elsewhere.as_deref(),
+        Some("https://example.org/7")
+    );
+    let widened =
+        campaign.accepted.entries.remove(0).widened_by(Entry::example(&["disk-error"], &[PANIC]));
+    campaign.accepted.entries.push(widened);
+    assert_eq!(code(&campaign), 0);
+    campaign.journal.runs.push(run(&[PANIC]).into());
+    assert_eq!(code(&campaign), 1);
 }
 
 #[test]

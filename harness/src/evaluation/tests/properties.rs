@@ -91,7 +91,7 @@ fn the_result_does_not_depend_on_the_order_of_the_runs_or_on_their_shards() {
             .explanations
             .into_iter()
             .for_each(|it| shards[rng.random_range(0..count)].journal.explanations.push(it));
-        let mut merged = Campaign::default();
+        let mut merged = campaign([]);
         for shard in shards {
             merged.append(serde_json::from_str(&serde_json::to_string(&shard).unwrap()).unwrap());
         }
@@ -104,6 +104,19 @@ fn the_result_does_not_depend_on_the_order_of_the_runs_or_on_their_shards() {
         codes.insert(whole.tally().exit_code());
     }
     assert!(codes.is_superset(&[0, 1, 2, 3].into()), "the campaigns must be varied: {codes:?}");
+}
+
+#[test]
+fn an_entry_of_one_shard_does_not_accept_the_failure_of_another_shard() {
+    let shard = || campaign([run(&[]), outcome("a", &["kill"], &[PANIC])]);
+    let mut knowing = shard();
+    knowing.accepted.entries.push(Entry::example(&[], &[PANIC]));
+    let merged = |mut one: Campaign, other: Campaign| {
+        one.append(other);
+        code(&one)
+    };
+    assert_eq!(merged(knowing.clone(), knowing.clone()), 0);
+    assert_eq!([merged(knowing.clone(), shard()), merged(shard(), knowing)], [1, 1]);
 }
 
 #[test]

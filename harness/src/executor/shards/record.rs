@@ -112,7 +112,7 @@ pub(crate) struct ShardRun {
 impl ShardRun {
     /// Resumes the shard in `folder`, or begins the shard `new` there. The caller must have locked
     /// the folder.
-    pub(crate) fn begin(folder: &Path, new: ShardRecord) -> anyhow::Result<ShardRun> {
+    pub(crate) fn resume_or_begin(folder: &Path, new: ShardRecord) -> anyhow::Result<ShardRun> {
         let record =
             ShardRecord { folder: folder.to_owned(), ..ShardRecord::read(folder).unwrap_or(new) };
         let earlier = Duration::try_from_secs_f64(record.seconds).unwrap_or_default();

@@ -163,7 +163,7 @@ impl Isolation {
             self.attempts.entry(variant).or_default().push(attempt);
         } else if !self.variations.spec.is_sealed() && !has_system_worked(run) {
             self.smaller.retain(|spec| !spec.is_sealed());
-            self.variations.baseline.may_seal = false;
+            self.variations.baseline.may_simulate = false;
         }
         has_failed
     }

@@ -37,8 +37,8 @@ pub(crate) struct ExperimentSpace {
     /// `--NAME`, and only its usual value is allowed.
     allowed: BTreeMap<String, Vec<String>>,
     kinds: Vec<&'static str>,
-    /// Whether the failure of a real run may be tried in a simulation.
-    pub(crate) may_seal: bool,
+    /// Whether experiments may try to reproduce the failure of a real run in a simulation.
+    pub(crate) may_simulate: bool,
 }
 
 impl ExperimentSpace {
@@ -56,7 +56,7 @@ impl ExperimentSpace {
             settings: description.settings(),
             allowed: description.settings().iter().map(values).chain(options).collect(),
             kinds: kinds.map(|kind| kind.name).collect(),
-            may_seal: description.external.is_none(),
+            may_simulate: description.external.is_none(),
         }
     }
 
@@ -198,7 +198,7 @@ impl Variations {
             ..FailureHints::default()
         };
         // Virtual time says nothing about a limit that real time has missed.
-        let may_simulate = self.baseline.may_seal && !is_limit(&failure.signature.check);
+        let may_simulate = self.baseline.may_simulate && !is_limit(&failure.signature.check);
         Ok(FailingPlan { spec: &self.spec, suspects }.shortlist(&hints, may_simulate))
     }
 
@@ -265,7 +265,7 @@ impl Variations {
         }
     }
 
-    /// `class`, followed by the milder classes for which an allowed kind of fault can replace it.
+    /// `class`, followed by each milder fault class of which the experiments may use some kind of fault.
     fn class_and_milder(&self, class: FaultClass) -> impl Iterator<Item = FaultClass> {
         class
             .and_milder()

@@ -94,7 +94,7 @@ impl CandidateCounts {
 #[derive(Debug, Clone, Args, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ShrinkSpec {
-    /// The folder of a run that is invalid, or did not recover
+    /// The folder of a failed run: its verdict is invalid, or its cluster did not recover
     pub run: PathBuf,
     /// Time limit
     #[arg(long, default_value = "10m", value_parser = duration, value_name = "TIME")]

@@ -150,7 +150,7 @@ impl<'a> CandidateRunner<'a> {
         needs: &FaultsAndSettings,
     ) {
         while self.stop_reason.is_none() {
-            let open = Forecast::open(&self.answers, start, failure, needs);
+            let open = Forecast::upcoming_candidates(&self.answers, start, failure, needs);
             let Some((_, first)) = open.first() else { break };
             let seed = self.smallest.as_ref().unwrap_or(first).seed.unwrap_or_default();
             let tries = 0..u64::from(self.limits.tries);
@@ -276,8 +276,8 @@ struct Forecast<'a> {
 }
 
 impl Forecast<'_> {
-    /// The next candidates without an answer, each with its description.
-    fn open(
+    /// The untested candidates that shrinking would try next if none of them fails, with their descriptions.
+    fn upcoming_candidates(
         answers: &HashMap<String, bool>,
         start: &RunSpec,
         failure: &FailureHints,
@@ -369,7 +369,7 @@ mod tests {
         let mut in_rounds = TwoSteps(Vec::new());
         let mut answers = HashMap::new();
         assert_eq!(
-            Forecast::open(
+            Forecast::upcoming_candidates(
                 &answers,
                 &start,
                 &FailureHints::default(),
@@ -378,7 +378,7 @@ mod tests {
             .len(),
             LOOKAHEAD_MAX
         );
-        while let open @ [_, ..] = &Forecast::open(
+        while let open @ [_, ..] = &Forecast::upcoming_candidates(
             &answers,
             &start,
             &FailureHints::default(),

@@ -161,15 +161,19 @@ fn kept_test(folder: &Path, finding: &Finding, evaluation: &Evaluation) -> Optio
     named.add(std::slice::from_ref(finding.signature()));
     for occurrence in &finding.occurrences {
         let had = occurrence.possible_causes();
-        let others =
-            || evaluation.failures().filter(|it| it.needs().is_none_or(|needs| had.meet(needs)));
+        let others = || {
+            evaluation
+                .failing_findings()
+                .filter(|it| it.needs().is_none_or(|needs| had.meet(needs)))
+        };
         let own = occurrence.signatures().filter(|failure| {
             finding.profile.has_primary_failure_like(failure)
                 || !others().any(|other| other.profile.has_primary_failure_like(failure))
         });
         named.add(&Vec::from_iter(own.cloned()));
     }
-    let has_page = |failure: &Signature| evaluation.failures().any(|it| it.signature() == failure);
+    let has_page =
+        |failure: &Signature| evaluation.failing_findings().any(|it| it.signature() == failure);
     for symptom in finding.profile.symptoms.iter().filter(|it| !has_page(it)) {
         named.add(&[finding.signature().clone(), symptom.clone()]);
     }
@@ -413,7 +417,8 @@ impl BugReport<'_> {
             text += " It needs the description of the system; --adapter FILE names another place.";
         }
         let file = format!("{}.toml", self.number);
-        text += &format!(" `accept {file} --issue LINK` keeps it from failing CI, ");
+        let leave_out = if self.finding.can_be_accepted() { "" } else { " --leave-out TRIGGER" };
+        text += &format!(" `accept {file} --issue LINK{leave_out}` keeps it from failing CI, ");
         text + &format!("and `confirm {file}` tests a fix.")
     }
 
@@ -429,10 +434,15 @@ impl BugReport<'_> {
 
     /// A sentence about the finding's trigger, which is shown above the list of faults.
     fn needs(&self) -> String {
-        match self.finding.needs() {
-            Some(needs) => format!("It needs {needs}."),
-            None => "Its trigger is not isolated.".to_owned(),
-        }
+        let trigger = self.finding.describe_trigger().unwrap_or_default();
+        format!(
+            "It {}{trigger}.",
+            if self.finding.needs().is_some() || trigger.starts_with("occurred") {
+                ""
+            } else {
+                "was "
+            }
+        )
     }
 
     /// Warnings at the top of the page: the finding is accepted, suspected, or was found under overload.

@@ -60,7 +60,9 @@ pub(crate) fn read(run: &Path, results: Option<&Results>) -> Evidence {
         inconclusive.kind = InconclusiveKind::Undecided;
     }
     let early = failures.iter().flat_map(|failure| early_failures(failure, &faults)).collect();
-    let mut failures = Vec::from_iter(failures.into_iter().map(|failure| failure.signature));
+    let mut evidence = Evidence { early, ..Evidence::default() };
+    evidence.set_failures(&failures);
+    let failures = &mut evidence.failures;
     let unhealed =
         faults.iter().find(|fault| fault.installed_time.is_some() && fault.healed_time.is_none());
     let is_recovery = |failure: &Signature| failure.check == RECOVERY;
@@ -98,9 +100,8 @@ pub(crate) fn read(run: &Path, results: Option<&Results>) -> Evidence {
     let conditions = recorded_run::info(run).map(|info| conditions(run, &info, &faults, results));
     Evidence {
         conditions: conditions.unwrap_or_default(),
-        failures,
-        early,
         inconclusive: inconclusive_checks,
+        ..evidence
     }
 }
 

@@ -3,31 +3,34 @@
 //!
 //! ```text
 //! nodes: crashes, recovery, start ──> node-failures.json ──┐
-//! checks of the history ── stale_reads, unwritten ─────────┼──> failures.json ──> Evidence
+//! checks of the history ── wrong_data ─────────────────────┼──> failures.json ──> Evidence
 //! assertions, test commands, other checks ─────────────────┘
 //! ```
 //!
 //! | file | job |
 //! |---|---|
 //! | `mod.rs` | builds, writes and reads the list |
+//! | `wrong_data.rs` | tells lost writes, stale reads and other wrong data apart |
+//! | `causes.rs` | links exits and failed recoveries to the crash that caused them |
 //! | `stale_reads.rs` | decides whether stale reads alone explain an invalid history |
 //! | `unwritten.rs` | finds reads of values that no client wrote |
 //! | `first_violation.rs` | finds the faults that began too late to have caused a violation |
 //! | `evidence.rs` | adds the inconclusive checks and the conditions of the run |
 //! | `released.rs` | reconstructs the failures of nodes for runs of earlier releases |
 
+mod causes;
 pub(crate) mod evidence;
 mod first_violation;
 mod released;
 mod stale_reads;
 mod unwritten;
+mod wrong_data;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use check::budget::CheckBudget;
-use check::promise::{self, Part};
+use check::promise;
 use report::exit_code::Exit;
 use report::numbers::RecoveryOutcome;
 use report::recorded_run::{self, RecordedRun};
@@ -35,15 +38,15 @@ use report::results::Results;
 use report::{combined, files, node_log};
 use workloads::checker::isolation::level_allows;
 use workloads::checker::{Check, Verdict};
-use workloads::history::{Event, EventKind};
+use workloads::history::EventKind;
 
 pub(crate) use self::first_violation::fault_class_starts;
-use self::stale_reads::StaleReadVerdict;
+
 use super::logs::node_logs;
 use super::phases::test_commands;
 use crate::failure::{
-    ASSERTIONS, COMMANDS, CRASH, Failure, LOSSES, NOT_LINEARIZABLE, RECOVERY, STALE_READ, START,
-    Signature, TERMS, VANISHED_WRITE, is_history_check,
+    ASSERTIONS, COMMANDS, CRASH, Failure, IMPOSSIBLE_RESULT, RECOVERY, START, Signature, TERMS,
+    VANISHED_WRITE, is_history_check,
 };
 use crate::run::phases::terms;
 
@@ -106,7 +109,7 @@ fn list(folder: &Path, results: &Results) -> Vec<Failure> {
                 continue;
             }
             let events = part.clients.events(&run.events);
-            for mut failure in workload_failures(&own, &part, &events, &run) {
+            for mut failure in wrong_data::classify(&own, &part, &events, &run) {
                 failure.violated_by = failure.proved_at().and_then(|time| {
                     first_violation::violated_by(&part, &events, &run.faults, time)
                 });
@@ -126,46 +129,7 @@ fn list(folder: &Path, results: &Results) -> Vec<Failure> {
     if let Some(failure) = all.iter_mut().find(|failure| failure.signature.check == TERMS) {
         failure.span = terms::count(&results.facts.roles).err().map(|conflict| conflict.span);
     }
-    let mut seen = BTreeSet::new();
-    all.retain(|failure| seen.insert(failure.signature.clone()));
-    all
-}
-
-/// Turns the `invalid` checks of one workload into failures, with the most specific anomaly that
-/// explains the history.
-fn workload_failures(
-    invalid: &[&Check],
-    part: &Part,
-    events: &[Event],
-    run: &RecordedRun,
-) -> Vec<Failure> {
-    let Some(first) = invalid.first() else { return Vec::new() };
-    let workload = Some(part.workload.name);
-    // Without final reads, old reads would explain any loss.
-    let mut anomalies = invalid.iter().flat_map(|check| &check.anomalies);
-    let has_loss = anomalies.any(|anomaly| LOSSES.contains(&anomaly.kind.as_str()));
-    let beyond_staleness = match stale_reads::check(part, events, run) {
-        StaleReadVerdict::Valid if !has_loss => {
-            return vec![failure(first, workload, Some(STALE_READ))];
-        }
-        StaleReadVerdict::Invalid(check) => Some(check),
-        StaleReadVerdict::Valid | StaleReadVerdict::Unknown => None,
-    };
-    let mut all = Vec::from_iter(unwritten::find(part, events, &first.name));
-    let unacknowledged = unwritten::unacknowledged_reads(part, events);
-    let budget = CheckBudget::start(TIME_MAX, MEMORY_MAX);
-    if all.is_empty()
-        && !unacknowledged.is_empty()
-        && stale_reads::verdicts_without(part, events, &unacknowledged, &budget)
-            .all(|it| it == Verdict::Valid)
-    {
-        return vec![failure(first, workload, Some(VANISHED_WRITE))];
-    }
-    for check in invalid {
-        let clearer = beyond_staleness.as_deref().filter(|_| check.name == LINEARIZABLE);
-        all.extend(of_check(clearer.unwrap_or(check), workload));
-    }
-    all
+    causes::without_duplicates(all)
 }
 
 /// Splits an invalid `check` into failures: one per kind of anomaly, or one per failed assertion.
@@ -178,7 +142,7 @@ fn of_check(check: &Check, workload: Option<&str>) -> Vec<Failure> {
         return vec![failure(
             check,
             workload,
-            (check.name == LINEARIZABLE).then_some(NOT_LINEARIZABLE),
+            (check.name == LINEARIZABLE).then_some(IMPOSSIBLE_RESULT),
         )];
     }
     let mut seen = BTreeSet::new();
@@ -229,7 +193,7 @@ fn of_nodes(folder: &Path, results: &Results) -> Vec<Failure> {
             results.recovery.summary.clone(),
         ));
     }
-    attribute_recovery_to_exits(
+    causes::link_to_crashes(
         &mut all,
         recorded_run::info(folder).map_or(u16::MAX, |info| info.nodes),
     );
@@ -243,20 +207,4 @@ fn of_nodes(folder: &Path, results: &Results) -> Vec<Failure> {
         }
     }
     all
-}
-
-/// Marks each failed recovery that an exit explains: the exit of the same node, or of so many nodes
-/// that no majority is left. The signature then has the exit status in place of a message.
-fn attribute_recovery_to_exits(failures: &mut [Failure], nodes: u16) {
-    let crashes =
-        failures.iter().filter(|it| it.signature.check == CRASH && it.signature.name.is_none());
-    let exits =
-        BTreeMap::from_iter(crashes.filter_map(|it| it.node.zip(it.signature.ended.clone())));
-    let of_majority = exits.values().next().filter(|_| exits.len() * 2 >= usize::from(nodes));
-    for failure in failures.iter_mut().filter(|it| it.signature.check == RECOVERY) {
-        if let Some(ended) = failure.node.and_then(|node| exits.get(&node)).or(of_majority) {
-            failure.signature.ended = Some(ended.clone());
-            failure.signature.message = None;
-        }
-    }
 }

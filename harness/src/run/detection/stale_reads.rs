@@ -1,8 +1,7 @@
 //! Decides whether stale reads explain everything that is wrong with a history.
 //!
 //! They do if the history becomes linearizable once each read is allowed to have begun earlier.
-//! Writes and final reads stay as they are. A read is moved back no further than to the last crash
-//! of its node: an older value cannot come from a cache, and may be what a lost write left behind.
+//! Writes, and the last read of each key through each node, stay as they are.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,8 +30,14 @@ pub(super) enum StaleReadVerdict {
 }
 
 /// Checks the `events` of one workload for linearizability, allowing all reads but the final ones
-/// to be stale.
-pub(super) fn check(part: &Part, events: &[Event], run: &RecordedRun) -> StaleReadVerdict {
+/// to be stale. A read may go back only to the last of `restarts` that hit its node: an older value
+/// cannot come from a cache, and may be what a lost write left behind.
+pub(super) fn check(
+    part: &Part,
+    events: &[Event],
+    run: &RecordedRun,
+    restarts: &[FaultRecord],
+) -> StaleReadVerdict {
     let is_expected = part.expectations().iter().any(|expected| expected.property == LINEARIZABLE);
     let promise = if is_expected {
         part.promise
@@ -51,13 +56,20 @@ pub(super) fn check(part: &Part, events: &[Event], run: &RecordedRun) -> StaleRe
     let effects = effects.of(part.workload.name);
     let mut reads = pair(events);
     reads.retain(|read| {
-        let Event { f, value, time, .. } = read.invocation;
-        read.outcome() == EventKind::Ok && effects.is_plain_read(f, value) && *time < recovered
+        read.outcome() == EventKind::Ok
+            && effects.is_plain_read(&read.invocation.f, &read.invocation.value)
     });
+    // A final read that was behind has been repeated, and only its last repetition must be current.
+    let finals = reads.iter().filter(|read| read.invocation.time >= recovered);
+    let last = finals.map(|read| {
+        ((read.node(), &read.invocation.key, &read.invocation.value), read.invocation.index)
+    });
+    let last = BTreeSet::from_iter(BTreeMap::from_iter(last).into_values());
+    reads.retain(|read| !last.contains(&read.invocation.index));
     if reads.is_empty() || promise.expectations(part.workload).is_empty() {
         return StaleReadVerdict::Unknown;
     }
-    let mut weakened = with_early_reads(events, &reads, &run.faults);
+    let mut weakened = with_early_reads(events, &reads, restarts);
     let recorded_indexes = Vec::from_iter(weakened.iter().map(|event| event.index));
     (0..).zip(&mut weakened).for_each(|(index, event)| event.index = index);
     let Some(check) = check_linearizable(&weakened) else { return StaleReadVerdict::Unknown };
@@ -138,7 +150,7 @@ fn with_early_reads(
             if event.kind == EventKind::Invoke {
                 let filled = filled.get(&(read.node(), &read.invocation.key)).copied().flatten();
                 event.time =
-                    event.time.min(last_crash(read, faults, filled.filter(|_| is_empty(read))));
+                    event.time.min(last_restart(read, faults, filled.filter(|_| is_empty(read))));
             }
         }
     }
@@ -146,7 +158,7 @@ fn with_early_reads(
     weakened
 }
 
-fn is_empty(read: &TimedOperation<'_>) -> bool {
+pub(super) fn is_empty(read: &TimedOperation<'_>) -> bool {
     read.completion.is_some_and(|result| result.value.is_null())
 }
 
@@ -156,7 +168,11 @@ fn is_empty(read: &TimedOperation<'_>) -> bool {
 /// `filled` is given if the read found a key empty, and is the time at which its node had first
 /// returned a value for that key. A later restart of any node counts then, because neither a cache
 /// nor a lagging replica empties a key.
-fn last_crash(read: &TimedOperation<'_>, faults: &[FaultRecord], filled: Option<u64>) -> u64 {
+pub(super) fn last_restart(
+    read: &TimedOperation<'_>,
+    faults: &[FaultRecord],
+    filled: Option<u64>,
+) -> u64 {
     let crashes = faults.iter().filter(|fault| {
         fault.outcome != FaultOutcome::Skipped
             && fault.healed_time.is_some_and(|time| Some(time) <= read.end())

@@ -16,6 +16,7 @@
 mod bursts;
 mod first_reads;
 pub(crate) mod following;
+mod missed_writes;
 mod own_keys;
 
 pub(crate) mod recorder;

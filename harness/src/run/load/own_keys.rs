@@ -74,6 +74,11 @@ impl Generator for Separated {
         self.generator.lone_key(f).map(|key| self.key(&key))
     }
 
+    fn retire_key(&mut self, key: &Value) {
+        self.generator
+            .retire_key(&key.as_u64().map_or_else(|| key.clone(), |it| (it - self.first).into()));
+    }
+
     /// No generator looks at the keys of the steps in a result.
     fn observe(&mut self, worker: usize, completion: &Event) {
         match completion.key.as_ref().and_then(Value::as_u64) {

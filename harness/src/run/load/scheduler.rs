@@ -40,6 +40,7 @@ use self::slots::{Sent, Slots};
 use self::worker::Worker;
 use super::bursts::Bursts;
 use super::first_reads::{FirstReads, SERVICE_TIMEOUT, START_TIMEOUT};
+use super::missed_writes::MissedWrites;
 use super::spares::Spares;
 use crate::run::read_only;
 
@@ -109,6 +110,8 @@ pub(super) struct Source {
     gap: Duration,
     effects: Effects,
     spares: Option<Spares>,
+    /// `None` unless the workload has registers whose reads must be linearizable.
+    pub(super) missed_writes: Option<MissedWrites>,
 }
 
 impl Source {
@@ -125,6 +128,7 @@ impl Source {
             gap: Duration::ZERO,
             effects: Effects::default(),
             spares: None,
+            missed_writes: None,
         }
     }
 
@@ -291,6 +295,12 @@ impl Scheduler {
         }
         source.first_reads.completed(slot, completion.kind, now);
         source.generator.observe(worker - source.workers.start, completion);
+        if let Some(((watch, sent), key)) =
+            source.missed_writes.as_mut().zip(sent).zip(completion.key.as_ref())
+            && watch.is_behind(completion, sent.time, now)
+        {
+            source.generator.retire_key(key);
+        }
         // The final operations have no schedule that they could be behind.
         if self.options.rate.is_none() || matches!(self.phase, Phase::Final(_)) {
             state.start = now;

@@ -5,9 +5,10 @@ use platform::NodeId;
 use systems::System;
 use systems::seed::stream;
 use workloads::generator::{Generator, GeneratorOptions};
-use workloads::workload::Workload;
+use workloads::workload::{Interface, Workload};
 
 use super::bursts::Bursts;
+use super::missed_writes::MissedWrites;
 use super::scheduler::{Pace, Scheduler, SchedulerOptions, Source};
 use super::spares::Spares;
 use super::{own_keys, variety};
@@ -61,7 +62,17 @@ pub(in crate::run) fn scheduler(
             spec.left_out_operations().map(str::to_owned).collect(),
         );
         let spares = Spares::of(run, part, system.has_cheap_clients());
-        sources.push(Source::new(generator, workers, exception).with(effects.clone(), spares));
+        let mut source = Source::new(generator, workers, exception).with(effects.clone(), spares);
+        let interface = part.workload.interface;
+        let has_registers = [Interface::Register, Interface::SizedRegister, Interface::KeyValue]
+            .contains(&interface);
+        if has_registers
+            && part.workload.is_built_in()
+            && part.expectations().iter().any(|it| it.property == "linearizable")
+        {
+            source.missed_writes = Some(MissedWrites::new(interface == Interface::KeyValue));
+        }
+        sources.push(source);
     }
     let options = SchedulerOptions {
         concurrency: run.concurrency,

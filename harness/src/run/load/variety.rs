@@ -168,6 +168,10 @@ impl Generator for Varied {
         self.generator.lone_key(f)
     }
 
+    fn retire_key(&mut self, key: &Value) {
+        self.generator.retire_key(key);
+    }
+
     fn observe(&mut self, worker: usize, completion: &Event) {
         let only_reads = self.effects.only_reads(&completion.f, &completion.value);
         for (kind, thinning) in &mut self.kinds {

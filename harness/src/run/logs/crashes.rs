@@ -1,5 +1,6 @@
 //! The failures of a node that its log and its exit status show.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use logs::fatal_lines::{Alarm, FatalLines, is_rust_panic};
@@ -70,14 +71,28 @@ pub(in crate::run) fn in_log(
     rules: &LogRules,
 ) -> Vec<Failure> {
     let mut by_severity: [Vec<Failure>; 3] = Default::default();
+    // The first crash of each process, by the number of starts before it.
+    let mut first_crashes: BTreeMap<usize, Signature> = BTreeMap::new();
     let mut close = |open: Option<(Severity, Passage)>| {
         let Some((severity, passage)) = open else { return };
         let listed = &mut by_severity[severity as usize];
         if listed.len() > FAILURES_MAX {
             return;
         }
-        let failure = passage.failure(node, "logged");
-        if listed.iter().all(|known| known.signature != failure.signature) {
+        let mut failure = passage.failure(node, "logged");
+        let process =
+            expected.process_starts.partition_point(|start| *start <= passage.first.offset);
+        // A plain error line is no crash, and so explains nothing that follows it.
+        if !matches!(severity, Severity::Error) {
+            first_crashes.entry(process).or_insert_with(|| failure.signature.clone());
+        }
+        let first = first_crashes.get(&process);
+        failure.caused_by.extend(first.filter(|first| **first != failure.signature).cloned());
+        failure.is_first_of_last_process =
+            first == Some(&failure.signature) && process == expected.process_starts.len();
+        if let Some(known) = listed.iter_mut().find(|known| known.signature == failure.signature) {
+            known.add_repetition(failure);
+        } else {
             // The rest is a failure too, so that it cannot hide behind accepted failures.
             let rest = || {
                 Failure::new(

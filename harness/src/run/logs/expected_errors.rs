@@ -15,6 +15,8 @@ pub(in crate::run) struct Expected {
     pub(in crate::run) end_from: Option<u64>,
     /// Errors are expected outside of this part; none if the system must never log one.
     pub(in crate::run) errors_outside: Option<Range<u64>>,
+    /// The offsets at which the node's processes began to log, in ascending order.
+    pub(in crate::run) process_starts: Vec<u64>,
 }
 
 /// The errors that are expected of one node. Offsets are bytes of the node's log.
@@ -28,8 +30,8 @@ pub(in crate::run) struct ExpectedErrors {
     pub(in crate::run) disk_errors: Vec<Errno>,
     /// The offset since which the current process has outlived such errors.
     outlived_since: Option<u64>,
-    /// The offset at which the current process started.
-    started_at: u64,
+    /// The offset at which each of the node's processes started.
+    starts: Vec<u64>,
     /// The offset since which the node may end with a fatal line.
     may_end_since: Option<u64>,
     /// The part before the first fault, for a system that may log errors under faults.
@@ -55,7 +57,7 @@ impl ExpectedErrors {
 
     /// Notes the start of a new process, which has met no errors.
     pub(in crate::run) fn started(&mut self, offset: u64) {
-        self.started_at = offset;
+        self.starts.push(offset);
         self.after_faults.extend(self.outlived_since.take().map(|since| since..offset));
     }
 
@@ -66,7 +68,7 @@ impl ExpectedErrors {
 
     /// The same from the start of the current process on.
     pub(in crate::run) fn may_have_ended(&mut self) {
-        self.may_end(self.started_at);
+        self.may_end(self.starts.last().copied().unwrap_or(0));
     }
 
     pub(in crate::run) fn expected(&self) -> Expected {
@@ -75,6 +77,7 @@ impl ExpectedErrors {
             disk_errors: self.disk_errors.clone(),
             end_from: self.may_end_since,
             errors_outside: self.quiet.clone(),
+            process_starts: self.starts.clone(),
         }
     }
 

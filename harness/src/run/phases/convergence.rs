@@ -1,21 +1,27 @@
-//! Waits for the replicas of a set whose reads may be stale.
+//! Repeats the final reads that are behind, until the system has had time to catch up. Only then does a
+//! missing write count as lost, and not as a stale read.
 //!
-//! `set-full` calls an element lost if the last read lacks it. So each key is read through each node,
-//! until that read has every known element or the recovery limit has passed. A replica that never
-//! converges then has the last read, and the other replicas cannot hide it.
+//! `set-full` calls an element lost if the last read lacks it. So if that is a workload's only check, each
+//! key is read through each node. A replica that never converges then has the last read, and the other
+//! replicas cannot hide it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use check::promise::Part;
 use report::operations::{TimedOperation, pair};
 use workloads::generator::Invocation;
 use workloads::history::{Event, EventKind, Value};
 
 use crate::run::load::runner::{Dispatcher, RunnerError};
 use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::visibility::Visibility;
 
 /// The first pause. It doubles, so that a lost element costs only a few reads of a large set.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
+
+/// Time for which reads are repeated if all replicas have reported that they have caught up.
+const CAUGHT_UP_WAIT: Duration = Duration::from_millis(1_500);
 
 /// A read that a process's worker has to make.
 struct DueRead {
@@ -26,24 +32,55 @@ struct DueRead {
 /// The elements of each key that were acknowledged or read.
 struct KnownElements<'a>(BTreeMap<&'a Option<Value>, BTreeSet<&'a Value>>);
 
-/// Completes the final reads, which are the events from the index `first_final` on.
+/// The state of the cluster after the wait for its recovery.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Replicas {
+    /// The cluster serves, but does not report how far its replicas are.
+    MayLag,
+    /// Every replica has reported the position of the most advanced one.
+    CaughtUp,
+    /// The cluster has not recovered, and has already had the whole recovery limit to catch up.
+    NotRecovered,
+}
+
+/// Completes the final reads, which are the events from the index `first_final` on. `replicas` is only
+/// awaited if a read is behind, so that a valid run makes no further request.
 pub(super) async fn wait(
     dispatcher: &mut Dispatcher,
     options: &ResolvedRun,
     first_final: u64,
+    replicas: impl AsyncFn() -> Replicas,
 ) -> Result<(), RunnerError> {
     let workers = options.concurrency;
-    for pause in pauses(options) {
-        let mut operations = vec![Vec::new(); workers];
-        for part in options.parts_with_late_elements() {
+    let mut waited = Duration::ZERO;
+    for (round, pause) in pauses(options).into_iter().enumerate() {
+        let mut due = Vec::new();
+        for part in &options.parts {
             let events = part.clients.events(dispatcher.events());
-            for DueRead { process, invocation } in due_reads(&events, first_final) {
-                operations[(process % workers as u64) as usize].push(invocation);
-            }
+            let may_be_late = options.parts_with_late_elements().any(|it| std::ptr::eq(it, part));
+            let reads = if may_be_late {
+                due_reads(&events, first_final)
+            } else {
+                unsettled_reads(part, &events, first_final)
+            };
+            due.extend(reads.into_iter().map(|read| (may_be_late, read)));
         }
-        if operations.iter().all(Vec::is_empty) {
+        if !due.is_empty() {
+            let state = replicas().await;
+            due.retain(|(may_be_late, _)| match state {
+                Replicas::NotRecovered => !may_be_late && round == 0,
+                Replicas::CaughtUp => *may_be_late || waited < CAUGHT_UP_WAIT,
+                Replicas::MayLag => true,
+            });
+        }
+        if due.is_empty() {
             break;
         }
+        let mut operations = vec![Vec::new(); workers];
+        for (_, DueRead { process, invocation }) in due {
+            operations[(process % workers as u64) as usize].push(invocation);
+        }
+        waited += pause;
         tokio::time::sleep(pause).await;
         dispatcher.run_operations(operations).await?;
     }
@@ -77,6 +114,31 @@ pub(crate) fn is_late(options: &ResolvedRun, events: &[Event]) -> bool {
     let reads = operations.iter().filter(|operation| elements(operation).is_some());
     let last_reads = BTreeMap::from_iter(reads.map(|read| (&read.invocation.key, read)));
     last_reads.values().any(|read| !known.are_in(read))
+}
+
+/// For each object whose final reads miss an acknowledged write or disagree, a read through each node.
+fn unsettled_reads(part: &Part, events: &[Event], first_final: u64) -> Vec<DueRead> {
+    let Some(visibility) = Visibility::of(part, events) else { return Vec::new() };
+    let unsettled =
+        visibility.last_reads(|it| it.index >= first_final).into_iter().filter_map(|last| {
+            let differing = last.current.first().filter(|_| last.disagree);
+            Some(last.behind.first().map(|it| &it.read).or(differing)?.invocation)
+        });
+    // One scan or transaction reads many objects.
+    let reads = BTreeSet::from_iter(unsettled.map(|it| (it.f.as_str(), &it.key, &it.value)));
+    let answered = pair(events).into_iter().filter(|it| it.outcome() == EventKind::Ok);
+    let processes = BTreeMap::from_iter(answered.map(|it| (&it.invocation.node, it.process)));
+    let mut due = Vec::new();
+    for (f, key, value) in reads {
+        let Some(f) = ["read", "scan", "txn"].into_iter().find(|known| *known == f) else {
+            continue;
+        };
+        let invocation = Invocation { f, key: key.clone(), value: value.clone() };
+        due.extend(
+            processes.values().map(|&process| DueRead { process, invocation: invocation.clone() }),
+        );
+    }
+    due
 }
 
 /// A read for each node and key whose last successful final read is incomplete or missing. A node that

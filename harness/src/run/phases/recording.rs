@@ -20,6 +20,7 @@ use systems::{ReadMode, System};
 use workloads::checker::{Check, Verdict};
 use workloads::history::Event;
 
+use super::convergence::Replicas;
 use super::{
     client_programs, convergence, each_leader, final_reads, recovery, replicas, test_commands,
     untested_faults, unused_disks,
@@ -357,10 +358,16 @@ pub(in crate::run) async fn record(
             Err(error) => facts.harness_failures.push(output::chain(&error)),
         }
     }
-    // No other read may follow these, because the last read decides whether an element is lost.
-    if facts.recovery.is_some()
+    let has_recovered = facts.recovery.is_some();
+    let replicas = async || match has_recovered {
+        false => Replicas::NotRecovered,
+        true if recovery::reports_positions(system.as_ref(), cluster).await => Replicas::CaughtUp,
+        true => Replicas::MayLag,
+    };
+    // No other read may follow these, because the last read decides whether a write is lost.
+    if !is_cut_short
         && facts.harness_failures.is_empty()
-        && let Err(error) = convergence::wait(&mut dispatcher, options, first_final).await
+        && let Err(error) = convergence::wait(&mut dispatcher, options, first_final, replicas).await
     {
         facts.harness_failures.push(output::chain(&error));
     }

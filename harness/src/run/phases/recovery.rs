@@ -378,6 +378,15 @@ async fn catch_up(system: &dyn System, cluster: &Cluster, deadline: Instant) -> 
     }
 }
 
+/// Whether the system tells how far its replicas are, so that the recovery has waited for them.
+pub(super) async fn reports_positions(system: &dyn System, cluster: &Cluster) -> bool {
+    let positions = systems::ask_all(&cluster.addresses(), PROGRESS_TIMEOUT, |address| {
+        system.progress(address)
+    })
+    .await;
+    !most_advanced(&positions).is_empty()
+}
+
 /// Whether one node comes as far as the others are now, within a moment.
 pub(in crate::run) async fn has_caught_up(
     system: &dyn System,

@@ -101,7 +101,7 @@ fn build(source: &Path, out: &Path) -> anyhow::Result<PathBuf> {
 /// The CPU seconds until the first finding.
 fn found_after(search: &StoredSearch) -> Option<f64> {
     let evaluation = search.state.evaluate();
-    let findings = evaluation.failures();
+    let findings = evaluation.failing_findings();
     findings
         .flat_map(|it| it.occurrences.iter())
         .filter_map(|it| it.run.cpu_seconds)
