@@ -165,8 +165,10 @@ impl Entry {
                 && (!needs_same_class || faults.is_subset(&had.faults))
         });
         // A signature has no node, so the list cannot tell the hang of the crashed node from that of another
-        // node. `Evidence::consequences` can.
+        // node. `Evidence::consequences` can, except in the searches of earlier releases, which stored
+        // neither these links nor the number of nodes.
         let may_be_unrelated = failure.check == RECOVERY
+            && run.conditions.nodes.is_some()
             && !self.is_documented
             && self.failures.iter().all(|it| it.check == CRASH);
         self.applies_to(&run.conditions)
@@ -501,7 +503,7 @@ mod tests {
     const DOWN: &str = "check = 'recovery', asked = 'status'";
 
     #[test]
-    fn an_entry_strikes_its_failures_in_runs_with_its_faults_and_settings() {
+    fn an_entry_suppresses_its_failures_in_runs_with_its_faults_and_settings() {
         let mut entry = Entry::example(&["kill", "sync=off"], &[PANIC]);
         entry.consequences.push(Signature::example(DOWN));
         let accepted = Accepted { entries: vec![entry] };

@@ -196,11 +196,18 @@ mod tests {
             "check = 'crash', message = 'b'",
             "check = 'crash', message = 'b', ended = 'SIGABRT'",
             "anomaly = 'G1a'",
+            "check = 'recovery', ended = 'SIGABRT'",
         ];
         assert_eq!(grouped(&all[..3]), ["stale-read", "crash: a", "recovery"]);
         assert_eq!(
             grouped(&all),
-            ["G1a + stale-read", "crash: a", "crash: b + crash: SIGABRT: b + recovery"]
+            [
+                "G1a",
+                "stale-read",
+                "crash: a",
+                "crash: b + crash: SIGABRT: b + recovery: SIGABRT",
+                "recovery"
+            ]
         );
         let panic = "check = 'crash', message = 'panic: gone', location = 'main.f'";
         assert_eq!(grouped(&["check = 'crash', message = 'panic: gone; id=#'", panic]).len(), 1);

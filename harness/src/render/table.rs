@@ -66,11 +66,16 @@ impl Item {
     }
 
     /// If an entry accepts the same failure under other faults, the command that widens that entry.
-    fn widening(&self, scenario: &str) -> Option<String> {
+    /// A finding whose files are gone must be repeated first.
+    fn widening(&self, folder: &Path) -> Option<String> {
+        let (first, scenario) = match self.scenario_in(folder) {
+            Some(scenario) => ("", scenario),
+            None => ("repeat it and ", "results/latest".to_owned()),
+        };
         let link = command_line::quoted(self.accepted_elsewhere.as_ref()?.as_ref());
         let command = command_line::with_arguments(&[format!("accept {scenario} --issue {link}")]);
         Some(format!(
-            "accepted only with other faults or settings; if it is the same bug, widen the entry: {command}"
+            "accepted only with other faults or settings; if it is the same bug, {first}widen the entry: {command}"
         ))
     }
 
@@ -87,7 +92,7 @@ impl Item {
         lines.extend(self.reasons.iter().cloned());
         lines.extend(self.page.iter().map(|page| format!("page {}", folder.join(page).display())));
         let scenario = self.scenario_in(folder);
-        lines.extend(scenario.iter().filter_map(|file| self.widening(file)));
+        lines.extend(self.widening(folder));
         // The scenario file has all options, which would fill the screen.
         let short =
             scenario.map(|file| command_line::with_arguments(&[format!("--scenario {file}")]));
@@ -114,11 +119,7 @@ impl Item {
         // `escaped` shortens a long text, so each clause is escaped separately.
         let whole = |text: String| Vec::from_iter(text.split_inclusive(';').map(escaped)).join(" ");
         what.extend(self.short_detail().map(|detail| format!("<br>{}", whole(detail))));
-        what.extend(
-            self.scenario_in(folder)
-                .and_then(|file| self.widening(&file))
-                .map(|it| format!("<br>{}", whole(it))),
-        );
+        what.extend(self.widening(folder).map(|it| format!("<br>{}", whole(it))));
         let reasons =
             Vec::from_iter(self.reasons.iter().take(NOTE_LINES_MAX).map(|it| escaped(it)));
         what.extend((!reasons.is_empty()).then(|| fold("reasons", &reasons.join("<br>"))));

@@ -404,7 +404,8 @@ fn print_results(options: &ResolvedRun, judged: &Judged<'_>, run_folder: &RunFol
         let path = relative(run_folder.file("report.html"));
         let summary = terminal::summary_of(judged, &path, colour);
         let next = next_steps(options, judged.results.exit(), run_folder);
-        output::result(&format!("{summary}{next}\n"));
+        let found = detection::describe_wrong_data(&run_folder.path());
+        output::result(&format!("{summary}{found}{next}\n"));
     }
 }
 

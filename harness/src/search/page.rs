@@ -22,7 +22,7 @@ pub(super) fn render(state: &State, evaluation: &Evaluation, has_ended: bool) ->
     let gaps = &state.gaps();
     let news = state.curve();
     let headline = match evaluation.failing_findings().count() {
-        0 => words::sentence(verdict_words(&evaluation)),
+        0 => words::sentence(verdict_words(evaluation)),
         count => words::counted(count as u64, "finding"),
     };
     let title = format!("{headline} in {}", state.system);

@@ -154,6 +154,9 @@ mod tests {
         let mut times = BTreeMap::new();
         let runs =
             (1..=5).flat_map(|run| outcomes(Found::example(run), None, folder.path(), &mut times));
+        let runs = (0..)
+            .zip(runs)
+            .map(|(second, run)| RunOutcome { ended_after: f64::from(second), ..run });
         let findings =
             crate::evaluation::tests::campaign(runs).evaluate(&Default::default()).findings;
         let [finding] = &findings[..] else { panic!("they are of one kind") };

@@ -44,6 +44,10 @@ fn stale_reads_and_lost_writes() {
     fs::write(adapter, text.replace("\"reads\"", "\"forgets\"")).expect("the folder is ours");
     expect(&lagging, 1, SUITE, "findings    1\n  1. Lost write without faults");
 
+    let run =
+        "--adapter=replicas.toml --world=sealed --seed=1 --faults=none --time-limit=6s --rate=50";
+    expect(&lagging, 1, run, "found       Lost write without faults\n");
+
     let both = expect(&with_suite("forgets"), 1, SUITE, "findings    2\n  1. Lost write");
     assert!(both.stdout.contains("  2. Stale read on n"), "{}", both.stdout);
 }

@@ -36,7 +36,7 @@ fn a_failure_is_gone_only_if_the_campaign_could_have_shown_it() {
         campaign([RunOutcome { purpose: RunPurpose::Generated, ..outcome("", &[fault], failures) }])
     };
     let case = |failures| campaign([run(failures)]);
-    let crash = ["check = 'crash', ended = 'SIGABRT'", DOWN];
+    let crash = ["check = 'crash', ended = 'SIGABRT'", "check = 'recovery', ended = 'SIGABRT'"];
     for (before, mut now, expected) in [
         (case(&crash), case(&[DOWN]), &[New, Gone][..]),
         (case(&[DOWN]), case(&crash), &[New, Gone]),

@@ -91,10 +91,11 @@ fn the_result_does_not_depend_on_the_order_of_the_runs_or_on_their_shards() {
             .explanations
             .into_iter()
             .for_each(|it| shards[rng.random_range(0..count)].journal.explanations.push(it));
-        let mut merged = campaign([]);
-        for shard in shards {
-            merged.append(serde_json::from_str(&serde_json::to_string(&shard).unwrap()).unwrap());
-        }
+        let mut stored = shards.iter().map(|shard| -> Campaign {
+            serde_json::from_str(&serde_json::to_string(shard).unwrap()).unwrap()
+        });
+        let mut merged = stored.next().unwrap();
+        stored.for_each(|shard| merged.append(shard));
         let [whole, merged] = [whole, merged].map(|it| finished(&it));
         assert_eq!(
             format!("{:?} {:?}", whole.items, whole.notes),
@@ -168,11 +169,13 @@ fn an_entry_changes_only_the_failures_that_it_matches() {
         let new = Vec::from_iter(new.map(|run| (run.id, entry.failures[0].clone())));
         matched += new.len();
         if new.is_empty() {
-            assert_eq!(
-                format!("{:?}", finished(&before).items),
-                format!("{:?}", finished(&after).items),
-                "seed {seed}"
-            );
+            // The only change is the hint that the entry could be widened.
+            let [before, after] = [&before, &after].map(|it| {
+                let mut items = finished(it).items;
+                items.iter_mut().for_each(|item| item.accepted_elsewhere = None);
+                format!("{items:?}")
+            });
+            assert_eq!(before, after, "seed {seed}");
         }
         expected.extend(new);
         assert_eq!(suppressed(&after), expected, "seed {seed}");

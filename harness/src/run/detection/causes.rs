@@ -85,6 +85,7 @@ mod tests {
         let failures = without_duplicates(failures);
         let mut run = Evidence::example(&[], &[]);
         run.set_failures(&failures);
+        run.conditions.nodes = Some(3);
         let entry =
             Entry { consequences: vec![Signature::example(DEAF)], ..Entry::example(&[], &[PANIC]) };
         (group_failures(failures).len(), Accepted { entries: vec![entry] }.remaining(&run).len())

@@ -31,6 +31,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use check::promise;
+use platform::output::one_line;
 use report::exit_code::Exit;
 use report::numbers::RecoveryOutcome;
 use report::recorded_run::{self, RecordedRun};
@@ -46,7 +47,7 @@ use super::logs::node_logs;
 use super::phases::test_commands;
 use crate::failure::{
     ASSERTIONS, COMMANDS, CRASH, Failure, IMPOSSIBLE_RESULT, RECOVERY, START, Signature, TERMS,
-    VANISHED_WRITE, is_history_check,
+    VANISHED_WRITE, is_history_check, title,
 };
 use crate::run::phases::terms;
 
@@ -81,6 +82,18 @@ pub(crate) fn read(run: &Path) -> Vec<Failure> {
 /// The first failure of the run in the folder `run` that matches `wanted`.
 pub(crate) fn find(run: &Path, wanted: &Signature) -> Option<Failure> {
     read(run).into_iter().find(|failure| wanted.names(&failure.signature))
+}
+
+/// The lines of a run's summary that name each kind of wrong data, losses first. The checks alone do not
+/// tell a lost write from a stale read.
+pub(super) fn describe_wrong_data(run: &Path) -> String {
+    let mut failures = read(run);
+    failures.retain(|it| it.signature.anomaly.is_some());
+    failures.sort_by_key(|it| !it.signature.is_loss());
+    let faults = recorded_run::faults(run).unwrap_or_default();
+    let labels = ["found"].into_iter().chain(std::iter::repeat(""));
+    let line = |(label, failure)| format!("{label:12}{}\n", one_line(&title::of(failure, &faults)));
+    labels.zip(&failures).map(line).collect()
 }
 
 pub(crate) fn has_not_started(run: &Path) -> bool {

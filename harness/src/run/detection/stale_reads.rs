@@ -15,6 +15,7 @@ use report::recorded_run::RecordedRun;
 use workloads::checker::{Check, Verdict};
 use workloads::history::{Event, EventKind, Process};
 
+use super::wrong_data::WAITED_MIN;
 use super::{LINEARIZABLE, MEMORY_MAX, TIME_MAX};
 use crate::failure::is_history_check;
 
@@ -59,12 +60,7 @@ pub(super) fn check(
         read.outcome() == EventKind::Ok
             && effects.is_plain_read(&read.invocation.f, &read.invocation.value)
     });
-    // A final read that was behind has been repeated, and only its last repetition must be current.
-    let finals = reads.iter().filter(|read| read.invocation.time >= recovered);
-    let last = finals.map(|read| {
-        ((read.node(), &read.invocation.key, &read.invocation.value), read.invocation.index)
-    });
-    let last = BTreeSet::from_iter(BTreeMap::from_iter(last).into_values());
+    let last = last_round(&reads, recovered);
     reads.retain(|read| !last.contains(&read.invocation.index));
     if reads.is_empty() || promise.expectations(part.workload).is_empty() {
         return StaleReadVerdict::Unknown;
@@ -102,6 +98,21 @@ pub(super) fn check(
         }
         None => StaleReadVerdict::Unknown,
     }
+}
+
+/// The indexes of the reads that must be current: the last read of each key through each node, from the
+/// time `recovered` on. A node that stopped answering while the reads were repeated is left out, because
+/// that node had no time to catch up.
+fn last_round(reads: &[TimedOperation<'_>], recovered: u64) -> BTreeSet<u64> {
+    let mut by_key: BTreeMap<_, BTreeMap<_, &Event>> = BTreeMap::new();
+    for read in reads.iter().map(|it| it.invocation).filter(|it| it.time >= recovered) {
+        by_key.entry((&read.key, &read.value)).or_default().insert(&read.node, read);
+    }
+    let of_key = |by_node: BTreeMap<_, &Event>| {
+        let end = by_node.values().map(|read| read.time).max().unwrap_or(0);
+        Vec::from_iter(by_node.values().filter(|it| end - it.time < WAITED_MIN).map(|it| it.index))
+    };
+    by_key.into_values().flat_map(of_key).collect()
 }
 
 /// Checks the history of a workload with `reads` removed, and returns the verdict of each check.

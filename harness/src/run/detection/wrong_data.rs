@@ -29,9 +29,9 @@ use crate::failure::{
 use crate::run::phases::test_commands::one_operation;
 use crate::run::visibility::{BehindRead, LastReads, ObjectKind, Visibility};
 
-/// Minimum time in nanoseconds from the last heal to a read that proves a loss. `convergence` waits
+/// Minimum time in nanoseconds from the recovery to a read that proves a loss. `convergence` waits
 /// longer than this, so a run with only earlier reads was cut short or is of an earlier release.
-const WAITED_MIN: u64 = 900_000_000;
+pub(super) const WAITED_MIN: u64 = 900_000_000;
 
 /// The invalid history of one workload.
 struct InvalidHistory<'a> {
@@ -144,9 +144,10 @@ impl InvalidHistory<'_> {
         let Some((visibility, healed)) = self.visibility.as_ref().zip(facts.final_heal) else {
             return Vec::new();
         };
+        let recovered = healed + facts.recovery.unwrap_or(0);
         let has_waited = |last: &LastReads<'_>| {
             let waited = |it: &BehindRead<'_>| {
-                it.read.invocation.time.saturating_sub(healed.max(it.write.end().unwrap_or(0)))
+                it.read.invocation.time.saturating_sub(recovered.max(it.write.end().unwrap_or(0)))
             };
             last.behind.iter().any(|it| waited(it) >= WAITED_MIN.min(facts.recovery_limit))
         };
