@@ -349,10 +349,9 @@ impl Accepted {
         let first = |failure: &Signature, run: &Evidence| {
             self.entries.iter().find(|entry| entry.suppresses(failure, run))
         };
-        let causes =
-            run.consequences.iter().filter(|(it, _)| it == failure).flat_map(|(_, causes)| causes);
+        let causes = run.causes_of(failure);
         if let Some(Some(entry)) =
-            causes.into_iter().try_fold(None, |_, cause| first(cause, run).map(Some))
+            causes.iter().try_fold(None, |_, cause| first(cause, run).map(Some))
         {
             return Some(entry);
         }

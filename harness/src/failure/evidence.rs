@@ -8,7 +8,7 @@ use nemesis::FaultClass;
 use report::exit_code::Exit;
 use serde::{Deserialize, Serialize};
 
-use super::{Failure, FaultsAndSettings, Signature};
+use super::{Failure, FaultsAndSettings, IMPOSSIBLE_RESULT, NOT_LINEARIZABLE, Signature};
 
 /// The checks that are inconclusive if a fault had no effect, or overlapped with no operation.
 const FAULT_CHECKS: [&str; 2] = ["faults", "exercised-under-fault"];
@@ -107,6 +107,11 @@ impl Evidence {
         self.consequences = caused.map(|it| (it.signature.clone(), it.caused_by.clone())).collect();
     }
 
+    /// The crashes from which `failure` followed. Empty if it stands on its own.
+    pub(crate) fn causes_of(&self, failure: &Signature) -> &[Signature] {
+        self.consequences.iter().find(|(it, _)| it == failure).map_or(&[], |(_, causes)| causes)
+    }
+
     /// The exit status that the run gets on its own, if none of its failures is accepted.
     pub(crate) fn exit(&self) -> Exit {
         match self.violations().next() {
@@ -124,11 +129,13 @@ impl Evidence {
     /// The settings of the run, and the fault classes that had begun before each of `failures` and
     /// so can have caused them all.
     ///
-    /// A lost write looks like a stale read at first, so a loss is dated to the first stale read of
-    /// its workload.
+    /// An impossible result may look like a stale read at first, so it is dated to the first stale read
+    /// of its workload.
     pub(crate) fn had_before(&self, failures: &[Signature]) -> FaultsAndSettings {
         let mut had = self.conditions.had.clone();
-        let stale_reads = Vec::from_iter(failures.iter().filter_map(Signature::as_stale_read));
+        let unspecific =
+            failures.iter().filter(|it| it.has_anomaly(&[NOT_LINEARIZABLE, IMPOSSIBLE_RESULT]));
+        let stale_reads = Vec::from_iter(unspecific.filter_map(Signature::as_stale_read));
         let is_given = |early: &&EarlyFailure| {
             failures.iter().chain(&stale_reads).any(|own| own.names(&early.failure))
         };

@@ -126,6 +126,9 @@ pub(crate) struct Failure {
     /// counterexample ends later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) violated_by: Option<u64>,
+    /// The end of the first read that missed a lost or late write, in nanoseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) first_sign: Option<u64>,
     /// Whether a read missed a write, and the run cannot tell whether that write was late or lost.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) may_be_loss: bool,
@@ -150,6 +153,7 @@ impl Failure {
             check,
             log_offset: None,
             violated_by: None,
+            first_sign: None,
             may_be_loss: false,
             caused_by: Vec::new(),
             is_first_of_last_process: false,

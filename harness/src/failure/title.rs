@@ -161,11 +161,11 @@ fn describe_anomaly(anomaly: &str) -> Option<String> {
 /// The part of a title that describes the faults, such as ` after a partition of the leader`. To avoid
 /// blaming the wrong fault, `after` and `during` are used only if one kind is left to blame.
 fn fault_phrase(failure: &Failure, faults: &[FaultRecord]) -> String {
-    let end = failure
-        .span
-        .as_ref()
-        .map(|span| span.end)
-        .or((failure.signature.check == RECOVERY).then_some(u64::MAX));
+    let end = failure.first_sign.or(failure.span.as_ref().map(|span| span.end)).or((failure
+        .signature
+        .check
+        == RECOVERY)
+        .then_some(u64::MAX));
     let begun = Vec::from_iter(faults.iter().filter(|fault| fault.installed_time.is_some()));
     let earlier = Vec::from_iter(begun.iter().copied().filter(|fault| fault.installed_time <= end));
     let stale = failure.wrong_operation().filter(|_| failure.signature.is_stale_read());

@@ -22,14 +22,19 @@ impl Occurrence {
     /// entry suppresses form one occurrence, and all other failures stay in their groups.
     pub(crate) fn all_of(run: &Arc<RunOutcome>, accepted: &Accepted) -> Vec<Occurrence> {
         let mut all: Vec<Occurrence> = Vec::new();
-        for (index, failure) in run.failures.iter().enumerate() {
+        // A failure with several causes joins a cause that is not accepted, so the causes come first.
+        let mut failures = Vec::from_iter(run.failures.iter().enumerate());
+        failures.sort_by_key(|(_, it)| run.evidence.causes_of(&it.signature).len() > 1);
+        for (index, failure) in failures {
             let label =
                 accepted.entry_for(&failure.signature, &run.evidence).map(Entry::label).or_else(
                     || failure.accepted_as.clone().filter(|label| accepted.has_placeholder(label)),
                 );
             let belongs = |known: &&mut Occurrence| {
                 known.accepted == label
-                    && (label.is_some() || known.primary().group == failure.group)
+                    && (label.is_some()
+                        || known.primary().group == failure.group
+                        || known.has_caused(&failure.signature))
             };
             match all.iter_mut().find(belongs) {
                 Some(known) => known.indexes.push(index),
@@ -46,6 +51,10 @@ impl Occurrence {
         let occurrence =
             Occurrence { run: run.clone(), indexes: vec![0], accepted: self.accepted.clone() };
         (!run.failures.is_empty()).then_some(occurrence)
+    }
+
+    fn has_caused(&self, failure: &Signature) -> bool {
+        self.signatures().any(|own| self.run.evidence.causes_of(failure).contains(own))
     }
 
     /// Identifies the primary failure.

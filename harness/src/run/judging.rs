@@ -30,6 +30,13 @@ pub(crate) fn checks(
     for part in parts {
         let events = part.clients.events(events);
         let mut checks = promise::checks(part.workload, part.promise, &events, budget);
+        for check in &mut checks {
+            if let Some(loss) =
+                detection::loss_behind_stale_reads(check, part, &events, faults, facts)
+            {
+                *check = loss;
+            }
+        }
         let effects = effects.of(part.workload.name);
         exercised::tighten(&mut checks, part.workload, effects, &events, faults, facts);
         if parts.len() > 1 {

@@ -182,6 +182,12 @@ impl<'a> Visibility<'a> {
         all
     }
 
+    /// Whether a write that was sent after `time` has been acknowledged.
+    pub(crate) fn has_write_since(&self, time: u64) -> bool {
+        let mut writes = self.objects.values().flat_map(|it| &it.writes).map(|it| it.operation);
+        writes.any(|it| it.invocation.time > time && it.outcome() == EventKind::Ok)
+    }
+
     /// For each object, the last read through each node, among the reads that `is_final` selects.
     pub(crate) fn last_reads(&self, is_final: impl Fn(&Event) -> bool) -> Vec<LastReads<'a>> {
         let of_object = |object: &ObjectHistory<'a>| {
@@ -298,8 +304,10 @@ impl<'o, 'a> ReadIndex<'o, 'a> {
             _ => newer.iter().any(|(last, _)| *last > sent),
         };
         let by_node = newer.iter().filter_map(|(_, by_node)| by_node.get(&read.operation.node()));
+        // A compare-and-set may take another path than a read. A counter's `write` is only its latest increment.
         let shown_by_node_at = by_node
-            .filter(|it| it.index < sent && it.index > write.invocation.index)
+            .filter(|it| it.index < sent && it.f == read.operation.invocation.f)
+            .filter(|it| self.kind == ObjectKind::Counter || it.index > write.invocation.index)
             .map(|it| it.time)
             .min();
         Some(BehindRead { read: read.operation, write, arrives_later, shown_by_node_at })

@@ -15,6 +15,7 @@ pub(crate) fn tests() -> Vec<Test> {
     };
     vec![
         sealed("an_accepted_stale_read_does_not_cover_a_lost_write", stale_reads_and_lost_writes),
+        sealed("the_exit_of_one_node_hides_no_loss_and_no_hang", beside_an_exit),
         sealed("a_crash_at_the_start_of_a_fifth_node_fails_a_search", a_crash_of_a_fifth_node),
     ]
 }
@@ -28,7 +29,7 @@ fn stale_reads_and_lost_writes() {
         fs::write(dir.path().join("s.toml"), suite).expect("the folder is ours");
         dir
     };
-    let lagging = with_suite("reads");
+    let lagging = with_suite("lags");
     let ended = expect(&lagging, 1, SUITE, "findings    1\n  1. Stale read on n");
     assert!(!ended.stdout.to_lowercase().contains("lost write"), "{}", ended.stdout);
     let accept = ended.stdout.lines().find_map(|line| line.split_once(" accept "));
@@ -41,7 +42,7 @@ fn stale_reads_and_lost_writes() {
 
     let adapter = lagging.path().join("replicas.toml");
     let text = fs::read_to_string(&adapter).expect("the file was written");
-    fs::write(adapter, text.replace("\"reads\"", "\"forgets\"")).expect("the folder is ours");
+    fs::write(adapter, text.replace("\"lags\"", "\"forgets\"")).expect("the folder is ours");
     expect(&lagging, 1, SUITE, "findings    1\n  1. Lost write without faults");
 
     let run =
@@ -52,12 +53,22 @@ fn stale_reads_and_lost_writes() {
     assert!(both.stdout.contains("  2. Stale read on n"), "{}", both.stdout);
 }
 
+fn beside_an_exit() {
+    let run =
+        "--adapter=replicas.toml --world=sealed --seed=1 --faults=none --time-limit=6s --rate=50";
+    expect(&replicas("exits", ""), 1, run, "found       Lost write without faults\n");
+
+    let dir = replicas("hangs", "");
+    expect(&dir, 1, run, "n2 ended by itself");
+    assert!(dir.only_run().text("failures.json").contains("\"stuck\""));
+}
+
 fn a_crash_of_a_fifth_node() {
     let dir = replicas("fifth", "cluster.failover = false\nhunt.options.nodes = [3, 5]");
     let adapter = dir.path().join("replicas.toml");
     let text = fs::read_to_string(&adapter).expect("the file was written");
     fs::write(adapter, text.replace("nodes = 3", "rate = 10")).expect("the folder is ours");
-    let hunt = "hunt replicas.toml --world=sealed --jobs=1 --seed=1 --findings=1 --runs=30 \
+    let hunt = "hunt replicas.toml --world=sealed --jobs=1 --seed=1 --findings=1 --budget=2m \
                 --explain-budget=0s";
     expect(&dir, 1, hunt, "at most four nodes");
 }

@@ -7,12 +7,16 @@ Usage: replicas.py ADDRESS FIRST_ADDRESS SWITCH
   empty      followers answer reads, but never copy anything
   joins      like reads, but a follower exits unless n1 leads at its start, which takes a second
   serial     like reads, but n1 serves 50 operations a second
-  forgets    like reads, but n1 acknowledges every 20th write without making it
+  lags       like reads, but followers copy only twice a second
+  forgets    like lags, but n1 acknowledges every 20th write without making it
+  exits      like forgets, but n2 exits after 3 s
+  hangs      like reads, but after 3 s n2 exits, and n3 answers only its status
   fifth      like outside, but a fifth node exits at its start
   floods     like reads, but all nodes stop answering and flood each other after 2 s
 """
 
 import json
+import os
 import socket
 import socketserver
 import sys
@@ -51,7 +55,7 @@ class Node:
             except (OSError, ValueError):
                 is_second = self.address.replace(".2:", ".1:") == self.first
                 self.leads = self.switch == "fails-over" and is_second and bool(self.values)
-            time.sleep(0.1)
+            time.sleep(0.1 if self.switch not in ("lags", "forgets", "exits") else 0.5)
 
     def flood(self) -> None:
         time.sleep(2)
@@ -65,13 +69,18 @@ class Node:
             return {"type": "ok", "leads": self.leads and is_ready}
         if request["op"] == "copy":
             return {"values": dict(self.values)}
+        if self.switch in ("exits", "hangs") and time.monotonic() > self.began + 3:
+            if ".2:" in self.address:
+                os._exit(1)
+            if ".3:" in self.address and self.switch == "hangs":
+                return {"type": "fail", "error": "stuck"}
         is_read, key = request["f"] == "read", str(request["key"])
         if not self.leads and (not is_read or self.switch in ("fails-over", "outside")):
             return {"type": "fail", "error": "not the leader"}
         with self.lock:
             time.sleep(0.02 if self.switch == "serial" else 0)
             self.writes += not is_read
-            if not is_read and (self.switch != "forgets" or self.writes % 20):
+            if not is_read and (self.switch not in ("forgets", "exits") or self.writes % 20):
                 self.values[key] = request["value"]
             return {"type": "ok", "value": self.values.get(key)}
 

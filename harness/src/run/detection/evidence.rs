@@ -117,7 +117,10 @@ fn early_failures(failure: &Failure, faults: &[FaultRecord]) -> Vec<EarlyFailure
         let early = EarlyFailure { failure: signature?, faults: begun_by(time?) };
         (early.faults.len() < fault_class_starts.len()).then_some(early)
     };
-    let proved = at(Some(failure.signature.clone()), failure.proved_at());
+    let proved = at(
+        Some(failure.signature.clone()),
+        failure.first_sign.into_iter().chain(failure.proved_at()).min(),
+    );
     proved.into_iter().chain(at(failure.signature.as_stale_read(), failure.violated_by)).collect()
 }
 

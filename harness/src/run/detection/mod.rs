@@ -42,6 +42,7 @@ use workloads::checker::{Check, Verdict};
 use workloads::history::EventKind;
 
 pub(crate) use self::first_violation::fault_class_starts;
+pub(super) use self::wrong_data::loss_behind_stale_reads;
 
 use super::logs::node_logs;
 use super::phases::test_commands;

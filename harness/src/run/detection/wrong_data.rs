@@ -14,8 +14,10 @@ use std::collections::BTreeSet;
 
 use check::budget::CheckBudget;
 use check::promise::Part;
+use record::FaultRecord;
 use report::operations::TimedOperation;
 use report::recorded_run::RecordedRun;
+use report::results::RunFacts;
 use report::words;
 use workloads::checker::{Check, Verdict};
 use workloads::history::Event;
@@ -37,9 +39,10 @@ pub(super) const WAITED_MIN: u64 = 900_000_000;
 struct InvalidHistory<'a> {
     part: &'a Part,
     events: &'a [Event],
-    run: &'a RecordedRun,
-    /// The checks of the workload that are invalid. Never empty.
-    invalid: &'a [&'a Check],
+    facts: &'a RunFacts,
+    faults: &'a [FaultRecord],
+    /// The name of the check that the failures are reported under.
+    check: &'a str,
     visibility: Option<Visibility<'a>>,
 }
 
@@ -50,13 +53,63 @@ pub(super) fn classify(
     events: &[Event],
     run: &RecordedRun,
 ) -> Vec<Failure> {
-    let history =
-        InvalidHistory { part, events, run, invalid, visibility: Visibility::of(part, events) };
+    let visibility = Visibility::of(part, events);
+    let history = InvalidHistory {
+        part,
+        events,
+        facts: &run.facts,
+        faults: &run.faults,
+        check: &invalid[0].name,
+        visibility,
+    };
+    let behind = Vec::from_iter(history.visibility.iter().flat_map(Visibility::behind_reads));
+    let mut failures = kinds(&history, &behind, invalid, run);
+    // A fault that began after the first sign of a failure cannot be its cause.
+    for failure in &mut failures {
+        let is_missing =
+            failure.signature.is_loss() || failure.signature.has_anomaly(&[REPLICA_BEHIND]);
+        let is_sign = |it: &&BehindRead<'_>| match it.arrives_later {
+            true => failure.signature.is_stale_read(),
+            false => is_missing,
+        };
+        failure.first_sign = behind.iter().find(is_sign).and_then(|it| it.read.end());
+    }
+    failures
+}
+
+/// If reads may be stale, the checker takes a write that never appears for a very old read. This returns
+/// an invalid version of that `check` if the repeated final reads prove a loss.
+pub(in crate::run) fn loss_behind_stale_reads(
+    check: &Check,
+    part: &Part,
+    events: &[Event],
+    faults: &[FaultRecord],
+    facts: &RunFacts,
+) -> Option<Check> {
+    if check.name != "bounded-staleness" || check.verdict != Verdict::Valid {
+        return None;
+    }
+    let visibility = Visibility::of(part, events);
+    let history = InvalidHistory { part, events, facts, faults, check: &check.name, visibility };
+    history.missing_writes().into_iter().find(|it| it.signature.is_loss()).map(|it| it.check)
+}
+
+/// One failure for each kind of wrong data. `behind` has the reads that missed an acknowledged write.
+fn kinds(
+    history: &InvalidHistory<'_>,
+    behind: &[BehindRead<'_>],
+    invalid: &[&Check],
+    run: &RecordedRun,
+) -> Vec<Failure> {
+    let InvalidHistory { part, events, .. } = *history;
     let workload = Some(part.workload.name);
     let mut of_checkers =
         Vec::from_iter(invalid.iter().flat_map(|check| of_check(check, workload)));
-    let behind = history.visibility.iter().flat_map(Visibility::behind_reads);
-    let (went_back, stale): (Vec<_>, Vec<_>) = behind.partition(|it| history.went_back(it));
+    // Once a restart has set a node back, its other reads of a state before that restart are no second defect.
+    let has_gone_back = behind.iter().any(|it| history.went_back(it));
+    let (went_back, stale): (Vec<BehindRead<'_>>, Vec<_>) = behind
+        .iter()
+        .partition(|it| history.went_back(it) || has_gone_back && history.is_before_restart(it));
     let proved = |anomaly, reads: &[BehindRead<'_>]| {
         reads.iter().find(|it| it.arrives_later).map(|it| history.late(anomaly, it))
     };
@@ -125,22 +178,21 @@ pub(super) fn classify(
     {
         return vec![failure(invalid[0], workload, Some(VANISHED_WRITE))];
     }
-    let StaleReadVerdict::Invalid(clearer) = verdict else {
-        return unwritten.into_iter().chain(of_checkers).collect();
-    };
-    let checks =
-        invalid.iter().map(|check| if check.name == LINEARIZABLE { &*clearer } else { *check });
-    unwritten
-        .into_iter()
-        .chain(checks.flat_map(|check| of_check(check, workload)))
-        .chain(proved_late())
-        .collect()
+    if let StaleReadVerdict::Invalid(clearer) = verdict {
+        let checks =
+            invalid.iter().map(|check| if check.name == LINEARIZABLE { &*clearer } else { *check });
+        of_checkers = checks.flat_map(|check| of_check(check, workload)).collect();
+    }
+    // A counter whose low reads have all caught up has lost nothing.
+    let has_caught_up = !behind.is_empty() && behind.iter().all(|it| it.arrives_later);
+    of_checkers.retain(|it| !(has_caught_up && it.signature.has_anomaly(&[COUNTER_TOO_LOW])));
+    unwritten.into_iter().chain(of_checkers).chain(proved_late()).collect()
 }
 
 impl InvalidHistory<'_> {
     /// The first lost write, and the first write that only some nodes never show.
     fn missing_writes(&self) -> Vec<Failure> {
-        let facts = &self.run.facts;
+        let facts = self.facts;
         let Some((visibility, healed)) = self.visibility.as_ref().zip(facts.final_heal) else {
             return Vec::new();
         };
@@ -155,10 +207,17 @@ impl InvalidHistory<'_> {
         let (mut nowhere, mut partly): (Vec<_>, Vec<_>) =
             all.partition(|last| last.current.is_empty());
         if facts.recovery.is_none() {
-            // A node that is down may have the write, and a node that has not recovered may lag.
+            // A node that has not recovered may lag, and a node that is down may have the write. But a
+            // majority that has accepted new writes since the last fault would have that write too.
             let nodes =
                 BTreeSet::from_iter(self.events.iter().filter_map(|event| event.node.as_deref()));
-            nowhere.retain(|last| last.behind.len() >= nodes.len());
+            let last_heal = self.faults.iter().filter_map(|it| it.healed_time).max().unwrap_or(0);
+            let needed = if visibility.has_write_since(last_heal) {
+                nodes.len() / 2 + 1
+            } else {
+                nodes.len()
+            };
+            nowhere.retain(|last| last.behind.len() >= needed);
             partly.clear();
         }
         let lost =
@@ -190,13 +249,17 @@ impl InvalidHistory<'_> {
     /// Whether the read's node was restarted after the missed write, and either had already shown that
     /// write or no node shows it any more.
     fn went_back(&self, behind: &BehindRead<'_>) -> bool {
-        let restart = last_restart(
-            &behind.read,
-            &self.run.faults,
-            behind.shown_by_node_at.filter(|_| stale_reads::is_empty(&behind.read)),
-        );
-        behind.write.end().is_some_and(|end| end < restart) && !behind.arrives_later
-            || behind.shown_by_node_at.is_some_and(|time| time < restart)
+        self.is_before_restart(behind) && !behind.arrives_later
+            || behind.shown_by_node_at.is_some_and(|time| time < self.restart(behind))
+    }
+
+    fn is_before_restart(&self, behind: &BehindRead<'_>) -> bool {
+        behind.write.end().is_some_and(|end| end < self.restart(behind))
+    }
+
+    fn restart(&self, behind: &BehindRead<'_>) -> u64 {
+        let filled = behind.shown_by_node_at.filter(|_| stale_reads::is_empty(&behind.read));
+        last_restart(&behind.read, self.faults, filled)
     }
 
     /// A stale read, or a read that went back.
@@ -235,7 +298,7 @@ impl InvalidHistory<'_> {
             "A was acknowledged before B began, but B does not show A.".to_owned(),
             conclusion,
         ];
-        let name = &self.invalid[0].name;
+        let name = self.check;
         let mut check = Check::new(name, Verdict::Invalid, summary);
         check.anomalies.push(example);
         let workload = Some(self.part.workload.name.to_owned());
@@ -243,5 +306,38 @@ impl InvalidHistory<'_> {
             Signature { workload, anomaly: Some(anomaly.to_owned()), ..Signature::of_check(name) },
             check,
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use check::promise::Promise;
+    use report::combined::Clients;
+    use systems::ReadMode;
+
+    use super::*;
+    use crate::run::visibility::tests::history;
+
+    #[test]
+    fn permitted_stale_reads_do_not_excuse_a_write_that_never_appears() {
+        let part = Part {
+            workload: workloads::registry::workload("set").unwrap(),
+            promise: Promise { read_mode: ReadMode::Local, property: None },
+            clients: Clients::all(9),
+        };
+        let check = Check::new("bounded-staleness", Verdict::Valid, String::new());
+        let facts = RunFacts {
+            final_heal: Some(0),
+            recovery: Some(0),
+            recovery_limit: u64::MAX,
+            ..RunFacts::default()
+        };
+        let is_lost = |last_read: &str| {
+            let events = history(&format!(
+                "n1 add 1; n1 add 2; n1 read null [1]; n2 read null [1]; n1 read null {last_read}"
+            ));
+            loss_behind_stale_reads(&check, &part, &events, &[], &facts).is_some()
+        };
+        assert!(is_lost("[1]") && !is_lost("[1,2]"));
     }
 }

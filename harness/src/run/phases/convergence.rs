@@ -39,7 +39,7 @@ pub(super) enum Replicas {
     MayLag,
     /// Every replica has reported the position of the most advanced one.
     CaughtUp,
-    /// The cluster has not recovered, and has already had the whole recovery limit to catch up.
+    /// The cluster has not recovered, so only the nodes that have answered a final read are asked again.
     NotRecovered,
 }
 
@@ -53,7 +53,7 @@ pub(super) async fn wait(
 ) -> Result<(), RunnerError> {
     let workers = options.concurrency;
     let mut waited = Duration::ZERO;
-    for (round, pause) in pauses(options).into_iter().enumerate() {
+    for pause in pauses(options) {
         let mut due = Vec::new();
         for part in &options.parts {
             let events = part.clients.events(dispatcher.events());
@@ -67,8 +67,9 @@ pub(super) async fn wait(
         }
         if !due.is_empty() {
             let state = replicas().await;
-            due.retain(|(may_be_late, _)| match state {
-                Replicas::NotRecovered => !may_be_late && round == 0,
+            let answering = processes_of_answering_nodes(dispatcher.events(), first_final);
+            due.retain(|(may_be_late, read)| match state {
+                Replicas::NotRecovered => answering.contains(&read.process),
                 Replicas::CaughtUp => *may_be_late || waited < CAUGHT_UP_WAIT,
                 Replicas::MayLag => true,
             });
@@ -114,6 +115,16 @@ pub(crate) fn is_late(options: &ResolvedRun, events: &[Event]) -> bool {
     let reads = operations.iter().filter(|operation| elements(operation).is_some());
     let last_reads = BTreeMap::from_iter(reads.map(|read| (&read.invocation.key, read)));
     last_reads.values().any(|read| !known.are_in(read))
+}
+
+/// The processes of the nodes that have completed an operation since the event with the index `first`.
+fn processes_of_answering_nodes(events: &[Event], first: u64) -> BTreeSet<u64> {
+    let operations = pair(events);
+    let answered = operations
+        .iter()
+        .filter(|it| it.invocation.index >= first && it.outcome() == EventKind::Ok);
+    let nodes = BTreeSet::from_iter(answered.map(TimedOperation::node));
+    operations.iter().filter(|it| nodes.contains(&it.node())).map(|it| it.process).collect()
 }
 
 /// For each object whose final reads miss an acknowledged write or disagree, a read through each node.

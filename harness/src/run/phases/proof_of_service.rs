@@ -112,6 +112,12 @@ impl ProofOfService {
         self
     }
 
+    /// Keeps only the operations that are asked of one of these `nodes` in particular.
+    pub(super) fn only_on(mut self, nodes: &BTreeSet<String>) -> Self {
+        self.missing.retain(|wanted| wanted.node.as_ref().is_some_and(|it| nodes.contains(it)));
+        self
+    }
+
     /// Notes the start of an operation that has time enough to complete before the limit.
     pub(super) fn observe_invocation(&mut self, invocation: &Event) {
         for wanted in self.missing.iter_mut().filter(|wanted| wanted.is_attempt(invocation)) {

@@ -116,13 +116,41 @@ pub(in crate::run) async fn measure(
         if time > options.spec.recovery_limit {
             recovery.limit = options.recovery_limit();
         }
+    } else if faults.is_some() && !options.spec.earlier_release {
+        let left = options.recovery_limit().saturating_sub(time);
+        probe_survivors(cluster, dispatcher, options, left, recovery).await?;
     }
     conclude(system, cluster, options, time, recovery).await;
     await_stability(system, cluster, options, recovery).await;
     Ok(())
 }
 
-/// The same for a system without a client, whose test commands may still be running.
+/// After a minority of the nodes has exited, finds the other nodes that answer their status but serve no
+/// operation. If none of them serves, the exit may be the cause, as with a fixed primary.
+async fn probe_survivors(
+    cluster: &Cluster,
+    dispatcher: &mut Dispatcher,
+    options: &ResolvedRun,
+    limit: Duration,
+    recovery: &mut Recovery,
+) -> Result<(), RunnerError> {
+    let crashed = cluster.crashed_nodes();
+    let only_exits =
+        recovery.failures.iter().all(|it| it.node.is_some_and(|node| crashed.contains(&node)));
+    let survivors = BTreeSet::from_iter(
+        cluster.served().iter().filter(|it| !crashed.contains(it)).map(NodeId::to_string),
+    );
+    let proof = proof_of_service(options, cluster, dispatcher.events()).only_on(&survivors);
+    if only_exits && survivors.len() > crashed.len() && !proof.is_complete() {
+        let gaps = dispatcher.run_recovery(proof, limit).await?.gaps;
+        if BTreeSet::from_iter(gaps.iter().map(|it| it.node)).len() < survivors.len() {
+            recovery.failures.extend(gaps);
+        }
+    }
+    Ok(())
+}
+
+/// Like [`measure`], for a system without a client, whose test commands may still be running.
 pub(in crate::run) async fn measure_services(
     system: &dyn System,
     cluster: &Cluster,
