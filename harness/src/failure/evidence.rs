@@ -8,7 +8,9 @@ use nemesis::FaultClass;
 use report::exit_code::Exit;
 use serde::{Deserialize, Serialize};
 
-use super::{Failure, FaultsAndSettings, IMPOSSIBLE_RESULT, NOT_LINEARIZABLE, Signature};
+use super::{
+    Failure, FaultsAndSettings, IMPOSSIBLE_RESULT, LOST_WRITE, NOT_LINEARIZABLE, Signature,
+};
 
 /// The checks that are inconclusive if a fault had no effect, or overlapped with no operation.
 const FAULT_CHECKS: [&str; 2] = ["faults", "exercised-under-fault"];
@@ -156,7 +158,10 @@ impl Evidence {
                     && other.check != failure.check
                     && !other.may_mask_others()
             };
-            failure.may_mask_others() && !self.failures.iter().any(names_it)
+            // Beside a missing write, `run/detection` drops an impossible result as its consequence.
+            let explains_other_results = failure.has_anomaly(&[LOST_WRITE]);
+            explains_other_results
+                || failure.may_mask_others() && !self.failures.iter().any(names_it)
         })
     }
 }

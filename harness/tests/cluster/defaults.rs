@@ -100,7 +100,9 @@ fn a_run_of_a_search_ends_at_a_panic() {
 
     let hunt = "hunt mine.toml --world=sealed --jobs=1 --seed=1 --findings=1 --explain-budget=0s";
     let ended = expect(&dir, 1, &format!("{hunt} --budget=20s"), "findings    1\n");
-    assert!(ended.stdout.contains("--stop-at-crash"), "{}", ended.stdout);
+    let scenario = ended.stdout.lines().find_map(|line| line.split_once(" --scenario "));
+    let scenario = fs::read_to_string(dir.path().join(scenario.expect("it can be repeated").1));
+    assert!(scenario.expect("the file was written").contains("stop-at-crash = true"));
 }
 
 fn an_exit_that_a_fault_excuses() {

@@ -6,7 +6,7 @@ use test_runner::Requirement::{Python, SealedWorld};
 use test_runner::Test;
 
 use crate::binary::TestFolder;
-use crate::defaults::replicas;
+
 use crate::exit_codes::expect;
 
 pub(crate) fn tests() -> Vec<Test> {
@@ -18,6 +18,15 @@ pub(crate) fn tests() -> Vec<Test> {
         sealed("the_exit_of_one_node_hides_no_loss_and_no_hang", beside_an_exit),
         sealed("a_crash_at_the_start_of_a_fifth_node_fails_a_search", a_crash_of_a_fifth_node),
     ]
+}
+
+/// The store of `replicas.py` with clients that stay at their nodes, so that followers get reads too.
+fn replicas(switch: &str, line: &str) -> TestFolder {
+    let dir = crate::defaults::replicas(switch, line);
+    let adapter = dir.path().join("replicas.toml");
+    let text = fs::read_to_string(&adapter).expect("the file was written");
+    fs::write(adapter, text.replace("client.follow-leader = true", "")).expect("it is our file");
+    dir
 }
 
 fn stale_reads_and_lost_writes() {
@@ -64,7 +73,8 @@ fn beside_an_exit() {
 }
 
 fn a_crash_of_a_fifth_node() {
-    let dir = replicas("fifth", "cluster.failover = false\nhunt.options.nodes = [3, 5]");
+    let dir =
+        crate::defaults::replicas("fifth", "cluster.failover = false\nhunt.options.nodes = [3, 5]");
     let adapter = dir.path().join("replicas.toml");
     let text = fs::read_to_string(&adapter).expect("the file was written");
     fs::write(adapter, text.replace("nodes = 3", "rate = 10")).expect("the folder is ours");
