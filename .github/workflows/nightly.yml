@@ -31,11 +31,14 @@ concurrency:
 env:
   CARGO_TARGET_DIR: ${{ github.workspace }}/target
   HARNESS: ${{ github.workspace }}/program/harness
-  # Only the same build repeats a sealed run exactly, so readers of the summaries use the artifact `program`.
-  BREAKWATER_COMMAND: program/harness
+  # Only the same build repeats a sealed run exactly, so readers of the summaries download the artifact
+  # `program`. BREAKWATER_FETCH_COMMAND in the job `night` puts it at this path.
+  BREAKWATER_COMMAND: night-${{ github.run_id }}/program/harness
   NEW_BASELINE: ${{ inputs.new-baseline && 'yes' || '' }}
   BUG: ${{ inputs.bug }}
   SMALL: ${{ vars.NIGHTLY_SMALL == 'true' && 'yes' || '' }}
+  # The Pages of a private repository are public on most plans, so they need the variable NIGHTLY_PUBLISH.
+  PUBLISH: ${{ vars.NIGHTLY_SMALL != 'true' && (github.event.repository.visibility == 'public' || vars.NIGHTLY_PUBLISH == 'true') && 'yes' || '' }}
   RESULTS_KEY: results-${{ github.run_id }}-${{ github.run_attempt }}
   RESULTS: |
     results/nightly
@@ -52,9 +55,11 @@ jobs:
           persist-credentials: false
 
       - uses: ./.github/actions/prepare
+        with:
+          packages: "false"
 
-      - name: Build the harness
-        run: cargo build --locked --profile checked -p harness --bin harness
+      - name: Build the harness for Ubuntu 22.04, Debian 12 and newer
+        run: deploy/in-build-image cargo build --locked --profile checked -p harness --bin harness
 
       - name: Cache the program, which may become the last good one
         if: github.ref == 'refs/heads/main'
@@ -64,7 +69,10 @@ jobs:
           key: program-${{ github.sha }}
 
       - name: Set the program aside
-        run: mkdir program && mv target/checked/harness program
+        run: |
+          mkdir program && mv target/checked/harness program
+          # The last good commit may lack this script.
+          cp deploy/in-build-image "$RUNNER_TEMP"
 
       - name: Find the last good commit
         id: good
@@ -101,7 +109,7 @@ jobs:
         run: |
           trap 'git checkout --quiet --force "$GITHUB_SHA"' EXIT
           cargo --version || rustup toolchain install
-          cargo build --locked --profile checked -p harness --bin harness
+          "$RUNNER_TEMP/in-build-image" cargo build --locked --profile checked -p harness --bin harness
 
       - name: Cache it again
         if: steps.rebuilt.outcome == 'success'
@@ -144,8 +152,8 @@ jobs:
           name: program
           path: program
 
-      - name: Install packages, and allow user namespaces and FUSE
-        run: chmod -R +x program && .ci/setup --runner
+      - name: Allow user namespaces and FUSE
+        run: chmod -R +x program && .ci/setup --shard
 
       - name: Restore earlier nights
         id: history
@@ -196,7 +204,7 @@ jobs:
       # For the branch with the history.
       contents: write
     outputs:
-      site: ${{ env.SMALL == '' && steps.history.outputs.objection == '' && steps.site.outcome == 'success' && format('site-{0}', github.run_attempt) || '' }}
+      site: ${{ env.PUBLISH != '' && steps.history.outputs.objection == '' && steps.site.outcome == 'success' && format('site-{0}', github.run_attempt) || '' }}
     steps:
       - uses: actions/checkout@v6
         with:
@@ -233,7 +241,14 @@ jobs:
           chmod +x "$HARNESS" && .ci/nightly merge
         env:
           SITE_URL: ${{ vars.SITE_URL }}
-          UNPUBLISHED: ${{ env.SMALL || steps.history.outputs.objection }}
+          UNPUBLISHED: ${{ env.PUBLISH == '' && 'yes' || steps.history.outputs.objection }}
+          # An artifact loses the executable bit.
+          BREAKWATER_FETCH_COMMAND: >-
+            gh run download ${{ github.run_id }} --repo ${{ github.repository }}
+            --name program --name night-${{ github.run_attempt }} --dir night-${{ github.run_id }}
+            && chmod +x night-${{ github.run_id }}/program/harness
+            && tar -xzf night-${{ github.run_id }}/night-${{ github.run_attempt }}/night.tar.gz -C night-${{ github.run_id }}
+          BREAKWATER_FETCHED_RESULTS: night-${{ github.run_id }}/results
 
       - name: Pack this night, prune, and export the site
         if: always() && steps.history.outcome == 'success'

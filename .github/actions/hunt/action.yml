@@ -86,6 +86,7 @@ runs:
         ACCEPTED: ${{ inputs.accepted }}
         WAIVE: ${{ inputs.waive }}
         KEEP_FILES: ${{ inputs.keep-files }}
+        NAME: ${{ inputs.name }}
 
     - name: Save the searches in the branch
       if: always() && steps.history.outcome == 'success'

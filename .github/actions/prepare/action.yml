@@ -1,6 +1,11 @@
 name: prepare
 description: Makes a runner ready to build and test Breakwater.
 
+inputs:
+  packages:
+    description: Whether to install the packages that builds and tests on the runner itself need
+    default: "true"
+
 runs:
   using: composite
   steps:
@@ -10,6 +15,7 @@ runs:
       run: cargo clippy --version || rustup toolchain install
 
     - name: Install packages, and allow user namespaces and FUSE
+      if: inputs.packages == 'true'
       shell: bash
       run: .ci/setup --runner
 

@@ -76,14 +76,17 @@ pub fn held_by(proc: &Path, pids: &[i32]) -> Used {
     let mut used = Used::default();
     for (stat, files) in &processes {
         let folder = proc.join(stat.pid.to_string());
-        // The kernel must walk all pages to divide them, which only forks of one program need.
+        let status = |names| sum_of_sizes(&folder.join("status"), names);
+        // The kernel must walk all pages to divide them. Only forks of one program, and processes that map
+        // shared memory, need that.
+        let maps_shared_memory = || processes.len() > 1 && status(&["RssShmem:"]) > Some(0);
         let has_forks = processes
             .iter()
             .any(|(other, _)| other.pid != stat.pid && other.startstack == stat.startstack);
-        let divided = has_forks.then(|| {
-            sum_of_sizes(&folder.join("smaps_rollup"), ["Pss_Anon:", "Pss_Shmem:", "SwapPss:"])
+        let divided = (has_forks || maps_shared_memory()).then(|| {
+            sum_of_sizes(&folder.join("smaps_rollup"), &["Pss_Anon:", "Pss_Shmem:", "SwapPss:"])
         });
-        let whole = || sum_of_sizes(&folder.join("status"), ["RssAnon:", "RssShmem:", "VmSwap:"]);
+        let whole = || status(&["RssAnon:", "RssShmem:", "VmSwap:"]);
         used.memory += divided.flatten().or_else(whole).unwrap_or(0);
         used.files += *files as u64;
         used.may_lack_children |= stat.sigignore & (1 << (SIGCHLD - 1)) != 0;
@@ -97,13 +100,13 @@ fn open(proc: &Path, pid: i32) -> Option<Process> {
 }
 
 /// Adds up lines such as `RssAnon: 12 kB`, in bytes.
-fn sum_of_sizes(file: &Path, names: [&str; 3]) -> Option<u64> {
+fn sum_of_sizes(file: &Path, names: &[&str]) -> Option<u64> {
     let bytes = std::fs::read(file).ok()?;
     let text = String::from_utf8_lossy(&bytes);
     let size = |name: &str| {
         Some(text.split_once(name)?.1.split_whitespace().next()?.parse::<u64>().ok()? << 10)
     };
-    names.into_iter().map(size).sum()
+    names.iter().copied().map(size).sum()
 }
 
 #[cfg(test)]

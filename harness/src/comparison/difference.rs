@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::bootstrap::{self, CONFIDENCE, Estimate};
 use super::inputs::Inputs;
 use super::measure::{Measure, Prepared, Unit};
-use super::rule::{MACHINE, SHARE_MIN};
+use super::rule::{CLEAR_SLOWDOWN, MACHINE, SHARE_MIN};
 use super::sample::{BLOCK, Group};
 
 /// Version of the `--json` output.
@@ -58,11 +58,14 @@ impl Comparison {
 
     /// Whether real runs of B were worse, but did not take enough turns with those of A.
     pub(crate) fn needs_turns(&self) -> bool {
-        self.regressions() == 0
-            && self
-                .rows
-                .iter()
-                .any(|row| row.difference == Difference::Worse && row.caveat == Some(MACHINE))
+        let is_slower =
+            |row: &Row| row.difference == Difference::Worse && row.caveat == Some(MACHINE);
+        self.regressions() == 0 && (self.has_clear_slowdown() || self.rows.iter().any(is_slower))
+    }
+
+    /// Whether B was slower by too much to ignore, although that does not prove a regression.
+    pub(crate) fn has_clear_slowdown(&self) -> bool {
+        self.rows.iter().any(|row| row.caveat == Some(CLEAR_SLOWDOWN))
     }
 
     /// Whether both groups have operations, and at least one measure could be compared.

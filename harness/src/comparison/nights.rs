@@ -6,9 +6,9 @@ use super::bootstrap::Estimate;
 use super::case_figures::CaseFigures;
 use super::difference::{self, Comparison, Difference, Row, RunGroup};
 use super::measure::Unit;
-use super::rule::Conditions;
+use super::rule::{CLEAR_SLOWDOWN, Conditions};
 use super::series::{Kind, SAMPLES_MIN, Series};
-use super::turns::Turns;
+use super::turns::{Pairs, Turns};
 
 const METHOD: &str = "Each value is the median of a case's samples: one for each fault, for each \
     slice of quiet time, or for each run. A difference is named by the rule for regressions in docs/reference/suites.md.";
@@ -79,6 +79,12 @@ pub(super) fn rows_of_case(
         match (turns.decide(figure, conditions), row.difference) {
             (Some(true), _) => row.difference = Difference::Worse,
             (Some(false), Difference::Worse) => row.difference = Difference::NotSeen,
+            (None, _)
+                if turns.0.get(figure).is_some_and(Pairs::stays_undecided)
+                    || in_b.is_clearly_worse_than(in_a, conditions) =>
+            {
+                (row.difference, row.caveat) = (Difference::Worse, Some(CLEAR_SLOWDOWN));
+            }
             (None, Difference::Worse | Difference::Better) => {
                 row.caveat = conditions.other_cause(in_b.kind)
             }

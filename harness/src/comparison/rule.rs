@@ -28,11 +28,17 @@ const TRACED_EFFECT: f64 = 3.0;
 const GROWTH_STEP: u64 = 4 << 20;
 /// Each spare client takes a connection and perhaps a thread. A seed or a busy machine can add so many.
 const CONNECTIONS: u64 = 64;
+/// The number of syncs that one operation is assumed to wait for at most, when runs have other seeds.
+const SYNCS_PER_OPERATION_MAX: u64 = 8;
 /// The probability that the rank tests of a whole night report a change that is chance.
 const FALSE_ALARMS: f64 = 0.01;
 
 /// The cause that only runs in turns rule out.
 pub(super) const MACHINE: &str = "a real run depends on the machine";
+
+/// The same cause, for a slowdown that is too large to ignore; see [`Series::is_clearly_worse_than`].
+pub(super) const CLEAR_SLOWDOWN: &str =
+    "a clear slowdown, but the machine or the seed may be the cause";
 
 /// The circumstances under which two series are compared.
 #[derive(Debug, Clone, Copy, Default)]
@@ -145,6 +151,31 @@ impl Series {
                 || self.chance(baseline) * conditions.figures as f64 <= FALSE_ALARMS)
     }
 
+    /// Whether a slowdown for which [`Conditions::other_cause`] names the machine or the seed is too large
+    /// to ignore. With `--fail-on-regression` it gives exit code 2, until runs in turns decide it.
+    pub(crate) fn is_clearly_worse_than(&self, baseline: &Series, conditions: Conditions) -> bool {
+        let usual = median(&baseline.at_worst());
+        let is_typical = matches!(self.kind, Kind::Latency | Kind::Pace);
+        // Only a simulation draws its disks from the seed, so the seed does not move a real run's median.
+        let conditions = match is_typical && !conditions.is_sealed {
+            true => Conditions { runs_with_other_seeds: None, ..conditions },
+            false => conditions,
+        };
+        let ignored = match self.kind {
+            _ if conditions.is_drawn || conditions.other_cause(self.kind).is_none() => {
+                return false;
+            }
+            Kind::Memory | Kind::Data => return false,
+            Kind::Latency | Kind::Pace if conditions.is_sealed => {
+                usual.saturating_add(SYNCS_PER_OPERATION_MAX * SEALED_SYNC / 2)
+            }
+            Kind::Latency | Kind::Pace => usual,
+            kind => conditions.tolerated(kind, usual),
+        };
+        self.is_worse_than(baseline, conditions)
+            && self.median() as f64 > MACHINE_EFFECT * ignored as f64
+    }
+
     /// The evidence for samples that are too few for a rank test, such as three faults or one run.
     fn stands_apart_from(&self, baseline: &Series, conditions: Conditions) -> bool {
         let before = baseline.at_worst();
@@ -241,6 +272,24 @@ mod tests {
         assert!(is_worse(Kind::IoCount, 1.3, SCRIPTED));
         assert!(!is_worse(Kind::Cpu, 2.2, SCRIPTED) && is_worse(Kind::Cpu, 3.1, SCRIPTED));
         assert!(!is_worse(Kind::Memory, 3.0, Conditions { has_same_plans: false, ..SCRIPTED }));
+    }
+
+    #[test]
+    fn twice_the_latency_of_a_real_run_is_too_much_to_ignore() {
+        let real = Conditions { is_sealed: false, runs_with_other_seeds: Some(1), ..SCRIPTED };
+        let is_clear = |kind, factor: u64, conditions| {
+            let series =
+                |factor| Series::new(kind, Vec::from_iter((300..306).map(|it| it * factor)));
+            series(factor * 100).is_clearly_worse_than(&series(1_000), conditions)
+        };
+        assert!(is_clear(Kind::Latency, 30, real) && !is_clear(Kind::Latency, 18, real));
+        assert!(!is_clear(Kind::TailLatency, 300, real), "a busy machine adds milliseconds");
+        assert!(is_clear(Kind::TailLatency, 10_000, real));
+        assert!(!is_clear(Kind::Latency, 30, Conditions { is_drawn: true, ..real }));
+        let other_disks = Conditions { is_sealed: true, ..real };
+        assert!(
+            !is_clear(Kind::Latency, 200, other_disks) && is_clear(Kind::Latency, 900, other_disks)
+        );
     }
 
     #[test]

@@ -16,6 +16,8 @@ pub(crate) const PAIRS_MAX: usize = 20;
 /// The z-scores that prove a regression and that rule it out: chances of 0.05 % and 2 %.
 const PROVING: f64 = 3.3;
 const CLEARING: f64 = 2.0;
+/// The z-score from which a slowdown stays undecided after the last pair: a chance of 0.5 %.
+const SUSPECTING: f64 = 2.6;
 /// A pair counts as at most so many margins, so that one stall of the machine decides nothing.
 const EXCESS_MAX: f64 = 5.0;
 
@@ -93,24 +95,33 @@ impl Pairs {
         })
     }
 
-    /// None while it needs more pairs. A decision stays when other figures need further pairs.
+    /// Whether all [`PAIRS_MAX`] pairs together suggest a regression, and do not prove it.
+    pub(crate) fn stays_undecided(&self) -> bool {
+        self.excesses.len() >= PAIRS_MAX && self.is_worse().is_none()
+    }
+
+    /// None while it needs more pairs, or [stays undecided](Pairs::stays_undecided). A decision stays when other figures need further pairs.
     pub(crate) fn is_worse(&self) -> Option<bool> {
         let pairs = self.excesses.len();
-        (CLEARING_MIN..=pairs)
-            .find_map(|count| t_test(&self.excesses[..count]))
-            .or((pairs >= PAIRS_MAX).then_some(false))
+        (CLEARING_MIN..=pairs).find_map(|count| t_test(&self.excesses[..count], PROVING)).or_else(
+            || {
+                let is_suspect = t_test(&self.excesses, SUSPECTING) == Some(true);
+                (pairs >= PAIRS_MAX && !is_suspect).then_some(false)
+            },
+        )
     }
 }
 
-/// True if the mean is beyond the margin and surely above zero, and false if it is surely within the margin.
-fn t_test(excesses: &[f64]) -> Option<bool> {
+/// True if the mean is beyond the margin, and above zero with a z-score of at least `proving`. False if the
+/// mean is surely within the margin.
+fn t_test(excesses: &[f64], proving: f64) -> Option<bool> {
     let count = excesses.len() as f64;
     let mean = excesses.iter().sum::<f64>() / count;
     let squares: f64 = excesses.iter().map(|excess| (excess - mean).powi(2)).sum();
     // A lower bound of the z-score that has the same chance as Student's t (Wallace 1959).
     let z = |distance: f64| ((count - 1.5) * (count * distance.powi(2) / squares).ln_1p()).sqrt();
     if mean > 1.0 {
-        (excesses.len() >= PAIRS_MIN && z(mean) >= PROVING).then_some(true)
+        (excesses.len() >= PAIRS_MIN && z(mean) >= proving).then_some(true)
     } else {
         (z(1.0 - mean) >= CLEARING).then_some(false)
     }
@@ -144,5 +155,10 @@ mod tests {
         assert_eq!(is_worse(&[300, 40, 101, 98].repeat(5)), Some(false));
         assert_eq!(is_worse(&[103, 101, 98]), Some(false));
         assert_eq!(is_worse(&[115; 5]), Some(false));
+        assert_eq!(
+            is_worse(&[180, 88, 90, 165].repeat(5)),
+            None,
+            "too noisy to prove, too slow to pass"
+        );
     }
 }

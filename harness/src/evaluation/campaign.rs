@@ -6,8 +6,9 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::history::History;
-use super::{CampaignFacts, Evaluation, ItemKind, Journal, Request, evaluate};
+use super::{CampaignFacts, CiJob, Evaluation, ItemKind, Journal, Request, evaluate};
 use crate::acceptance::{Accepted, Entry};
+use crate::executor::node_data::RUNS_WITH_NODE_DATA;
 use crate::executor::shards::Part;
 use crate::outcome::UsualLines;
 use crate::run::process::command_line;
@@ -28,6 +29,7 @@ pub(crate) struct Campaign {
     pub(crate) seconds: f64,
     pub(crate) history: History,
     pub(crate) usual_lines: UsualLines,
+    pub(crate) job: CiJob,
     /// Whether the findings have no pages, because an earlier release ran the suite.
     pub(crate) lacks_finding_pages: bool,
 }
@@ -47,6 +49,7 @@ impl Campaign {
                     finding.example.run.folder.as_ref().map(|run| format!("{run}/report.html"));
             }
         }
+        evaluation.job = self.job.clone();
         evaluation.items.extend(self.history.absent_failures());
         evaluation.notes.push(self.history.note_on_mixed_commits());
         evaluation
@@ -90,7 +93,8 @@ impl Campaign {
         self
     }
 
-    /// Copies the files of the findings' runs from the shards to the folder `merged`.
+    /// Copies the files of the findings' runs from the shards to the folder `merged`. Only a few runs of each
+    /// finding get their node data.
     pub(crate) fn with_files_of(
         mut self,
         parts: &[Part],
@@ -103,6 +107,19 @@ impl Campaign {
         {
             part.import_run(folder, merged)?;
         }
+        for finding in &findings {
+            let mut imported = 0;
+            let smallest = finding.smallest.run.folder.as_deref();
+            let others = finding.folders().into_iter().filter(|it| Some(*it) != smallest);
+            for folder in smallest.into_iter().chain(others) {
+                for part in parts {
+                    if imported < RUNS_WITH_NODE_DATA && part.import_node_data(folder, merged)? {
+                        imported += 1;
+                    }
+                }
+            }
+        }
+        self.job = CiJob::current(merged);
         self.journal = self.journal.with_changed_runs(|run| {
             let Some(folder) = run.folder.as_deref().filter(|it| folders.contains(it)) else {
                 return;

@@ -55,6 +55,8 @@ pub(crate) enum ItemKind {
     Suspect(usize),
     /// A metric has become worse. The text names the case and the metric.
     Regression(String),
+    /// A metric is clearly worse, but the machine or the seed may be the cause. The text is as above.
+    UndecidedSlowdown(String),
     /// Something that the user asked for was not tested, or could not be decided.
     Inconclusive,
     /// The campaign was interrupted.

@@ -21,6 +21,8 @@ pub(crate) struct Journal {
     /// Remarks about the accepted findings, and the results of their scenarios.
     pub(crate) entry_reports: Vec<EntryReport>,
     pub(crate) imported_totals: Vec<ImportedTotals>,
+    /// Whether the latest command left runs out because the disk was nearly full.
+    pub(crate) ran_out_of_disk: bool,
 }
 
 /// The sums that an earlier release stored in place of the outcomes of single runs.
@@ -40,6 +42,7 @@ impl Journal {
         self.controls.extend(other.controls);
         self.entry_reports.extend(other.entry_reports);
         self.imported_totals.extend(other.imported_totals);
+        self.ran_out_of_disk |= other.ran_out_of_disk;
     }
 
     /// The runs sorted by their end. This order is the same however the runs were split into shards.

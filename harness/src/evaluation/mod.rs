@@ -12,6 +12,7 @@
 //! bad usage, after an error of the harness, and as an interrupted shard that should be restarted.
 
 mod campaign;
+mod ci_job;
 pub(crate) mod controls;
 mod counts;
 mod history;
@@ -28,6 +29,7 @@ use report::exit_code::{Exit, Tally};
 use report::words;
 
 pub(crate) use self::campaign::Campaign;
+pub(crate) use self::ci_job::CiJob;
 pub(crate) use self::counts::{CaseCounts, RunCounts, RunStatus};
 pub(crate) use self::history::{COMPARED_MAX, current_commit};
 pub(crate) use self::item::{FailureAge, Item, ItemKind, Note, Novelty, finding_file};
@@ -53,6 +55,8 @@ pub(crate) struct Evaluation {
     pub(crate) counts: RunCounts,
     /// The sum of the observations of all runs.
     pub(crate) observations: Observations,
+    /// The CI job that made the campaign. It has no effect on the result.
+    pub(crate) job: CiJob,
 }
 
 /// Tells whether an accepted finding has occurred in a campaign.
@@ -124,7 +128,12 @@ pub(crate) fn evaluate(
     let shard_problems = facts.shard_problems.iter().cloned();
     items.extend(shard_problems.map(|problem| Item::new(ItemKind::Shard, Exit::Unknown, problem)));
 
-    // 7. The campaign must not have been interrupted.
+    // 7. The campaign must not have been interrupted, or cut short by a full disk.
+    if journal.ran_out_of_disk {
+        let hint = "hint: free some space, for example with `prune`, or choose another --out";
+        let title = "the disk was nearly full, so further runs were not started".to_owned();
+        items.push(Item { detail: Some(hint.to_owned()), ..Item::inconclusive(title) });
+    }
     if !facts.is_finished {
         let title = "it ended before it had done its work".to_owned();
         items.push(Item::new(ItemKind::Unfinished, Exit::Unknown, title));
@@ -147,13 +156,15 @@ pub(crate) fn evaluate(
     }
 
     // 10. With `--fail-on-regression`, no metric of a suite may be worse than its baseline (exit code 1).
-    //     With `--last-good`, the runs for that comparison must have succeeded (exit code 2).
+    //     A clear slowdown that the machine may have caused gives exit code 2. So does a failed run of
+    //     the comparison with `--last-good`.
     items.extend(facts.comparisons.iter().cloned());
 
     let entries = entry_statuses(&journal.entry_reports, &findings);
     let notes =
         notes(&entries, &counts, &observations, untested, controls::describe_passed(&controls));
-    Evaluation { items, notes, findings, suppressed, entries, counts, observations }
+    let job = CiJob::default();
+    Evaluation { items, notes, findings, suppressed, entries, counts, observations, job }
 }
 
 /// The status of each accepted finding. The entries that have occurred come first.

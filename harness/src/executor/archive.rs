@@ -59,6 +59,8 @@ pub(crate) struct ExportedCampaign {
     pub(crate) word: &'static str,
     /// A sentence that gives the number of runs.
     pub(crate) totals: String,
+    /// The address of the CI job that made the campaign.
+    pub(crate) job_url: Option<String>,
     /// One line of text for each failure of the campaign.
     pub(crate) failures: Vec<String>,
     /// The folder of the first run of each failure, relative to the campaign's folder.

@@ -21,6 +21,7 @@ use nix::unistd::Pid;
 use platform::own_process::hangup_is_ignored;
 use report::exit_code::Exit;
 
+use super::disk_space::DiskGuard;
 use crate::host;
 use crate::run::process::{command_line, overtime};
 
@@ -38,6 +39,7 @@ pub(crate) struct ChildRuns {
     is_stopped: Cell<bool>,
     /// The time at which every pool kills the runs that are still going.
     pub(super) kill_at: Cell<Option<Instant>>,
+    pub(crate) disk: DiskGuard,
 }
 
 /// Why [`ChildRuns::wait_until`] returned.
@@ -62,6 +64,7 @@ impl ChildRuns {
             before,
             is_stopped: Cell::new(false),
             kill_at: Cell::new(None),
+            disk: DiskGuard::default(),
         })
     }
 

@@ -79,7 +79,7 @@ pub(crate) struct EndedJob {
 }
 
 /// Executes `jobs` in the campaign folder `root`, and then further jobs from `more` while there is
-/// time. Calls `done` after each run.
+/// time and disk space. Calls `done` after each run.
 ///
 /// A run that a stop signal cut short is discarded unless it shows a defect, so a command that
 /// resumes the campaign executes that run again.
@@ -103,7 +103,9 @@ pub(crate) fn execute(
                 waiting = more().into();
             }
             let Some(job) = next_in_time(&mut waiting, limits) else { break };
-            if pool.running().any(|other| job.is_alone || other.job.is_alone) {
+            if pool.running().any(|other| job.is_alone || other.job.is_alone)
+                || !runs.disk.admits_run(root, pool.count())
+            {
                 waiting.push_front(job);
                 break;
             }
@@ -121,6 +123,7 @@ pub(crate) fn execute(
         }
         pool.wait(Some(Instant::now() + POLL_INTERVAL))?;
         while let Some((running, run)) = pool.take_ended(|running| running.job.keeps_order) {
+            runs.disk.add_run(&running.out);
             if !running.job.is_short {
                 overruns.set_duration_of_full_run(run.took);
             } else if running.stopped.is_none() {

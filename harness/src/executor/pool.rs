@@ -210,6 +210,11 @@ impl<'a, T> Pool<'a, T> {
         self.started.is_empty()
     }
 
+    /// The number of runs that were started and have not been returned.
+    pub(super) fn count(&self) -> usize {
+        self.started.len()
+    }
+
     /// Whether the pool has room for another run, and has not been asked to stop.
     pub(crate) fn has_free_slot(&self) -> bool {
         !self.is_stopped()

@@ -102,7 +102,7 @@ pub(crate) fn escaped(text: &str) -> String {
         ["https://", "http://"].iter().filter_map(|scheme| rest.find(scheme)).min()
     {
         let word = rest[start..]
-            .split(|sign: char| !sign.is_ascii_graphic() || "<>`\\\"".contains(sign))
+            .split(|sign: char| !sign.is_ascii_graphic() || "<>`|\\\"".contains(sign))
             .next();
         let address = word.unwrap_or_default().trim_end_matches([')', ':', ';', ',', '.', '\'']);
         line += &format!("{}<{address}>", without_markup(&rest[..start], line.is_empty()));
@@ -144,6 +144,7 @@ mod tests {
 
     #[test]
     fn a_link_stays_whole() {
+        assert_eq!(escaped("http://a:1|b"), "<http://a:1>\\|b");
         assert_eq!(
             escaped("a_b (https://a.example/my_db#1): http://b><i>"),
             "a\\_b (<https://a.example/my_db#1>): <http://b>\\>\\<i\\>"

@@ -9,6 +9,7 @@
 //! | `page`, `markdown` | the frame of an HTML page, and Markdown with escaped text |
 
 pub(crate) mod finding_page;
+pub(crate) mod junit;
 pub(crate) mod live_findings;
 pub(crate) mod markdown;
 pub(crate) mod page;

@@ -1,11 +1,9 @@
-//! Renders a campaign's table of results: on the terminal, in Markdown, in JUnit XML and in HTML.
+//! Renders a campaign's table of results: on the terminal, in Markdown and in HTML.
 
 use std::path::Path;
-use std::time::Duration;
 
 use maud::{Markup, html};
 use platform::output::one_line;
-use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use report::exit_code::Exit;
 use report::html::{verdict_class, verdict_mark, words_apart};
 use report::words;
@@ -18,6 +16,8 @@ use crate::run::process::command_line;
 /// The environment variable with the address at which the output of `site` is published. If it is set,
 /// the links in `summary.md` point there.
 const SITE_URL: &str = "BREAKWATER_SITE_URL";
+const HOW_TO_REPEAT: &str = "Run these two commands in a fresh clone. The first downloads the job's program \
+    and runs, and the second repeats the first failure. The commands in the table use the same program.";
 const HEAD: [&str; 6] = ["state", "what happened", "last good", "first bad", "runs", "repeat"];
 /// Maximum number of rows on a page or on the terminal.
 const ROWS_MAX: usize = 200;
@@ -34,6 +34,7 @@ impl Item {
         match (&self.kind, self.age.as_ref().map(|age| age.status)) {
             (ItemKind::Suspect(_), _) => "suspected",
             (ItemKind::Unfinished, _) => "unfinished",
+            (ItemKind::UndecidedSlowdown(_), _) => "undecided",
             (ItemKind::Shard, _) => "incomplete",
             (_, Some(Novelty::New)) => "new",
             (_, Some(Novelty::Ongoing)) => "ongoing",
@@ -52,7 +53,8 @@ impl Item {
 
     fn short_detail(&self) -> Option<String> {
         // A hint is never shortened, because it ends with the option that the user should copy.
-        let maximum = if self.kind == ItemKind::Inconclusive { usize::MAX } else { DETAIL_MAX };
+        let is_hint = matches!(self.kind, ItemKind::Inconclusive | ItemKind::UndecidedSlowdown(_));
+        let maximum = if is_hint { usize::MAX } else { DETAIL_MAX };
         self.detail.as_ref().map(|detail| one_line(&words::shorten(detail, maximum)))
     }
 
@@ -148,35 +150,6 @@ impl Item {
             td.repeat { @if let Some(command) = &self.command { code tabindex="0" { (words_apart(command)) } } }
         } }
     }
-
-    /// A failing JUnit test case for this item alone.
-    pub(crate) fn test_case(&self) -> TestCase {
-        let name = match &self.kind {
-            ItemKind::Finding(number) => format!("finding {number}: {}", self.title),
-            ItemKind::Regression(figure) => figure.clone(),
-            _ => self.title.clone(),
-        };
-        TestCase::new(name, test_status(&[self]))
-    }
-}
-
-/// The JUnit status of a test case that failed because of `items`. It is a success if there are none.
-pub(crate) fn test_status(items: &[&Item]) -> TestCaseStatus {
-    let worst = items.iter().find(|item| item.exit == Exit::Invalid).or(items.first());
-    let Some(Item { exit, kind, .. }) = worst else { return TestCaseStatus::success() };
-    let mut status = TestCaseStatus::non_success(match exit {
-        Exit::Invalid => NonSuccessKind::Failure,
-        _ => NonSuccessKind::Error,
-    });
-    let lines = items.iter().flat_map(|item| {
-        let command = item.command.iter().map(|command| format!("repeat: {command}"));
-        item.detail.iter().chain(&item.reasons).cloned().chain(command)
-    });
-    status
-        .set_type(if matches!(kind, ItemKind::Regression(_)) { "regression" } else { exit.word() })
-        .set_message(Vec::from_iter(items.iter().map(|item| item.title.as_str())).join("; "))
-        .set_description(Vec::from_iter(lines).join("\n"));
-    status
 }
 
 impl Evaluation {
@@ -247,7 +220,14 @@ impl Evaluation {
                 &Vec::from_iter(self.items.iter().map(|it| it.markdown_cells(&base, folder))),
             );
         }
+        if let Some(commands) = self.fetch_and_repeat() {
+            summary.paragraph(HOW_TO_REPEAT);
+            summary.code(&commands.join("\n"));
+        }
         summary.paragraph(totals);
+        if let Some(url) = &self.job.url {
+            summary.paragraph(&format!("Made by the job {url}"));
+        }
         for Note { heading, total, lines, .. } in self.filled_notes() {
             summary.list(heading, lines);
             total.iter().for_each(|total| summary.paragraph(&format!("{total}.")));
@@ -269,10 +249,15 @@ impl Evaluation {
                         tbody { @for item in self.items.iter().take(ROWS_MAX) { (item.row()) } }
                     }
                     @if self.items.len() > ROWS_MAX { p.note { "junit.xml has all " (self.items.len()) " rows." } }
+                    @if let Some(commands) = self.fetch_and_repeat() {
+                        p { (HOW_TO_REPEAT) }
+                        pre tabindex="0" { code { (commands.join("\n")) } }
+                    }
                 }
             }
             section #totals {
                 (totals)
+                @if let Some(url) = &self.job.url { p { "Made by " a href=(url) { "this CI job" } "." } }
                 @for Note { heading, total, lines, .. } in self.filled_notes() {
                     details {
                         summary { (heading) ": " (total.clone().unwrap_or_else(|| lines.len().to_string())) }
@@ -281,40 +266,6 @@ impl Evaluation {
                 }
             }
         }
-    }
-
-    /// The JUnit tests of a search that took `seconds`: one for the search itself, a failing test for each
-    /// confirmed finding, and a skipped test for each accepted finding.
-    pub(crate) fn search_tests(&self, name: &str, seconds: f64) -> TestSuite {
-        let own = self.failing_items().filter(|item| item.kind != ItemKind::Shard);
-        let (findings, others): (Vec<_>, Vec<_>) =
-            own.partition(|item| matches!(item.kind, ItemKind::Finding(_)));
-        let mut search = TestCase::new("the search has judged runs", test_status(&others));
-        search.set_time(Duration::try_from_secs_f64(seconds).unwrap_or_default());
-        let mut suite = TestSuite::new(name);
-        suite.add_test_case(search).add_test_cases(findings.into_iter().map(Item::test_case));
-        for entry in &self.entries {
-            let mut status = TestCaseStatus::skipped();
-            status.set_message(format!("{}; {}", entry.label.issue, entry.description));
-            suite.add_test_case(TestCase::new(format!("accepted: {}", entry.label.title), status));
-        }
-        suite
-    }
-
-    /// The JUnit tests about the shards of a merged campaign: a failing test for each problem, or else one
-    /// passing test.
-    pub(crate) fn shard_tests(&self) -> TestSuite {
-        let mut suite = TestSuite::new("shards");
-        suite.add_test_cases(
-            self.failing_items().filter(|it| it.kind == ItemKind::Shard).map(Item::test_case),
-        );
-        if suite.test_cases.is_empty() {
-            suite.add_test_case(TestCase::new(
-                "every shard has finished once",
-                TestCaseStatus::success(),
-            ));
-        }
-        suite
     }
 }
 

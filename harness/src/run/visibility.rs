@@ -251,7 +251,9 @@ impl<'o, 'a> ReadIndex<'o, 'a> {
             }
             ObjectKind::Counter => {
                 let sum: i64 = before.clone().filter_map(|write| write.value.as_i64()).sum();
-                Vec::from_iter(before.last().filter(|_| read.value.as_i64().unwrap_or(0) < sum))
+                Vec::from_iter(
+                    before.rev().take(1).filter(|_| read.value.as_i64().unwrap_or(0) < sum),
+                )
             }
             ObjectKind::Register => {
                 // Any write of the returned value may be the one that was read, and an empty register may

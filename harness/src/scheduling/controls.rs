@@ -50,6 +50,9 @@ impl Driver<'_> {
     /// Runs the controls of each group, and warns at once if one fails. The results replace those of an
     /// earlier command, because the user may have repaired the adapter file since.
     pub(crate) fn run_controls(&mut self, groups: &[ControlGroup<'_>]) -> anyhow::Result<()> {
+        if !groups.is_empty() && !self.has_disk_space() {
+            return Ok(());
+        }
         let (runs, root) = (self.runs, &self.recorder.root);
         let results = &mut self.recorder.campaign.journal.controls;
         results.clear();

@@ -12,6 +12,7 @@ use super::{PlannedRun, RunFeedback, RunPlan, RunSource};
 use crate::evaluation::{Campaign, Evaluation};
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::jobs::{EndedJob, JobLimits, RETRIES_MAX, execute, expected};
+use crate::executor::node_data;
 use crate::explain::isolate::ExperimentSpace;
 use crate::outcome::{RunId, RunOutcome, RunPurpose};
 use crate::render::finding_page::FindingPages;
@@ -178,7 +179,8 @@ impl<'a> Driver<'a> {
     }
 
     /// Returns the campaign with all recorded runs.
-    pub(crate) fn finish(self) -> Campaign {
+    pub(crate) fn finish(mut self) -> Campaign {
+        self.note_full_disk();
         self.recorder.campaign
     }
 
@@ -212,7 +214,20 @@ impl<'a> Driver<'a> {
         execute(runs, &root, Vec::new(), limits, more, |ended| {
             let (driver, source) = &mut *both.borrow_mut();
             driver.on_end(*source, &ended)
-        })
+        })?;
+        both.into_inner().0.note_full_disk();
+        Ok(())
+    }
+
+    /// Whether the disk has room for a run. Phases that start their runs without [`Driver::execute`] ask first.
+    pub(super) fn has_disk_space(&mut self) -> bool {
+        let has_space = self.runs.disk.admits_run(&self.recorder.root, 0);
+        self.note_full_disk();
+        has_space
+    }
+
+    fn note_full_disk(&mut self) {
+        self.recorder.campaign.journal.ran_out_of_disk = self.runs.disk.has_run_out();
     }
 
     /// Records a run that has ended, and deletes its files unless someone needs them.
@@ -240,18 +255,23 @@ impl<'a> Driver<'a> {
             self.failed_runs.insert(key, outcome.id);
         }
 
+        let keeps_node_data =
+            job.spec.keep_data || self.recorder.keeps_node_data(&outcome, &status);
+
         let evaluation = &self.recorder.evaluation;
         let is_in_experiments =
             self.follow_ups.on_end(ended, &outcome.purpose, &self.recorder.campaign.accepted);
         let is_wanted =
             source.learn(ended, &RunFeedback { outcome: &outcome, status, evaluation })?;
-        if let Some(folder) = record
-            .folder
-            .as_ref()
-            .filter(|_| outcome.folder.is_none() && !is_in_experiments && !is_wanted)
-        {
-            // A folder that cannot be deleted does no harm, and the user can delete it.
-            let _ = std::fs::remove_dir_all(self.recorder.root.join(folder));
+        if let Some(folder) = record.folder.as_ref().map(|it| self.recorder.root.join(it)) {
+            if outcome.folder.is_none() && !is_in_experiments && !is_wanted {
+                // A folder that cannot be deleted does no harm, and the user can delete it.
+                let _ = std::fs::remove_dir_all(folder);
+            } else if keeps_node_data {
+                node_data::make_sparse(&folder);
+            } else {
+                node_data::remove(&folder);
+            }
         }
         if source.is_save_due() || evaluation.findings.len() != self.pages.count() {
             self.save(source)?;

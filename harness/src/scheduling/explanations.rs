@@ -11,6 +11,7 @@ use report::trace::Trace;
 use super::read_outcome::read_smaller_run;
 use super::{Driver, RunSource};
 use crate::executor::file_tree::remove_folder;
+use crate::executor::node_data;
 use crate::executor::pool::cores;
 use crate::explain::kept_test::KeptTest;
 use crate::explain::oracle::Oracle;
@@ -100,7 +101,10 @@ impl Driver<'_> {
             }));
             for (position, (number, finding)) in due.iter().enumerate() {
                 let time = (left(end) / (due.len() - position) as u32).max(minimum(finding));
-                if self.runs.is_stopped() || time > left(deadline) + Duration::from_millis(100) {
+                if self.runs.is_stopped()
+                    || time > left(deadline) + Duration::from_millis(100)
+                    || !self.has_disk_space()
+                {
                     continue;
                 }
                 output::note(&format!("{} finding {number}", pass.activity));
@@ -111,6 +115,8 @@ impl Driver<'_> {
                         output::note(&format!("warning: {}", output::chain(error.as_ref())))
                     }
                 }
+                // The pass has put its runs below the folder of the run that it explains.
+                node_data::make_sparse(&self.smallest_run(finding));
                 self.save(source)?;
             }
         }

@@ -4,8 +4,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::evaluation::{Campaign, CampaignFacts, Evaluation, RunStatus};
-use crate::grouping::Occurrence;
+use crate::evaluation::{Campaign, CampaignFacts, CiJob, Evaluation, RunStatus};
+use crate::executor::node_data::{self, RUNS_WITH_NODE_DATA};
+use crate::grouping::{Finding, Occurrence};
 use crate::outcome::{Explanation, RunOutcome, RunPurpose};
 use crate::render::live_findings;
 
@@ -30,6 +31,8 @@ pub(super) struct Recorder {
     next_evaluation: Instant,
     /// The failures of all runs that have kept their files.
     kept: Vec<Occurrence>,
+    /// Number of inconclusive runs that have kept their node data.
+    inconclusive_with_data: usize,
     /// The time up to which [`Campaign::seconds`] was counted. `None` before the first test.
     pub(super) clock: Option<Instant>,
     /// Prints a text about new findings.
@@ -37,7 +40,9 @@ pub(super) struct Recorder {
 }
 
 impl Recorder {
-    pub(super) fn new(root: &Path, campaign: Campaign, announce: fn(&str)) -> Recorder {
+    pub(super) fn new(root: &Path, mut campaign: Campaign, announce: fn(&str)) -> Recorder {
+        campaign.job = CiJob::current(root);
+        campaign.journal.ran_out_of_disk = false;
         let with_files = campaign.journal.runs.iter().filter(|run| run.folder.is_some());
         Recorder {
             root: root.to_owned(),
@@ -46,6 +51,7 @@ impl Recorder {
             campaign,
             outdated_from: None,
             next_evaluation: Instant::now(),
+            inconclusive_with_data: 0,
             clock: None,
             announce,
         }
@@ -113,6 +119,21 @@ impl Recorder {
             kept.len() < KEPT_RUNS
                 || is_first_sealed
                 || is_milder && kept.len() < KEPT_MILDER_RUNS_MAX
+        })
+    }
+
+    /// Whether the run that was just recorded should keep its node data: it is among the first runs of a
+    /// finding, or among the first inconclusive runs.
+    pub(super) fn keeps_node_data(&mut self, outcome: &RunOutcome, status: &RunStatus) -> bool {
+        if outcome.failures.is_empty() {
+            self.inconclusive_with_data += usize::from(*status != RunStatus::Valid);
+            return self.inconclusive_with_data <= RUNS_WITH_NODE_DATA;
+        }
+        let Some(own) = outcome.folder.as_deref() else { return false };
+        let has_data = |run: &&&str| !node_data::folders(&self.root.join(run)).is_empty();
+        let mut runs_of_findings = self.evaluation.findings.iter().map(Finding::folders);
+        runs_of_findings.any(|runs| {
+            runs.contains(own) && runs.iter().filter(has_data).count() <= RUNS_WITH_NODE_DATA
         })
     }
 

@@ -110,6 +110,7 @@ pub(crate) fn export(
             exit: evaluation.tally().exit(),
             word: verdict_words(&evaluation),
             totals: format!("Runs of {}: {}", state.system, state.effort(&evaluation.counts)),
+            job_url: evaluation.job.url.clone(),
             failures: evaluation.failing_items().map(|item| item.title.clone()).collect(),
             further_runs: kept.map(str::to_owned).filter(|run| !runs.contains(run)).collect(),
             runs,

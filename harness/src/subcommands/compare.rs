@@ -16,7 +16,7 @@ use crate::suites::archive::figures_of;
 pub(crate) struct CompareSpec {
     #[command(flatten)]
     pub(crate) args: CompareArgs,
-    /// Exit with 1 if a figure of B has regressed, by the same rule as in a suite
+    /// Exit with 1 if a figure of B has regressed, and with 2 for an undecided slowdown, as a suite does
     #[arg(long)]
     pub(crate) fail_on_regression: bool,
 }
@@ -59,6 +59,8 @@ pub(crate) fn run(CompareSpec { args, fail_on_regression }: &CompareSpec) -> any
         return Ok(Tally::from(Exit::Invalid));
     }
     let is_undecided = *fail_on_regression
-        && (comparison.may_serve_less() || could_take_turns && comparison.needs_turns());
+        && (comparison.may_serve_less()
+            || comparison.has_clear_slowdown()
+            || could_take_turns && comparison.needs_turns());
     Ok(if comparison.has_evidence() && !is_undecided { Tally::done() } else { Tally::planned(1) })
 }

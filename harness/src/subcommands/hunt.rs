@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use report::exit_code::Tally;
 
+use crate::executor::shards::FailedStart;
 use crate::run::process::relative_paths;
 use crate::search::{self, HuntSpec};
 
@@ -27,7 +28,8 @@ impl HuntArgs {
 
 /// Must be called while the process has one thread.
 pub(crate) fn run(spec: &HuntSpec) -> anyhow::Result<Tally> {
-    let hunted = search::hunt(spec)?;
+    let hunted = search::hunt(spec)
+        .inspect_err(|error| FailedStart::write(&spec.shard, search::GROUP, &spec.out, error))?;
     relative_paths::print(&hunted.summary);
     Ok(hunted.tally)
 }

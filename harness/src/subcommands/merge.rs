@@ -13,7 +13,9 @@ use crate::acceptance::{Accepted, AcceptedFile};
 use crate::executor::file_tree::{entries, remove_folder};
 use crate::executor::folder::{CampaignFolder, CampaignFolders, FolderLock, INDEX};
 use crate::executor::shards::round::{ShardSet, shard_sets, without_merged_shards};
-use crate::executor::shards::{MERGED, Merged, MergedCampaign, Part, SHARD, ShardRecord};
+use crate::executor::shards::{
+    FailedStart, MERGED, Merged, MergedCampaign, Part, SHARD, ShardRecord,
+};
 use crate::run::process::relative_paths;
 use crate::suites::regressions::RegressionArgs;
 use crate::usage::BadUsage;
@@ -42,6 +44,7 @@ pub(crate) struct MergeArgs {
 struct Found {
     parts: Vec<Part>,
     problems: Vec<String>,
+    failed_starts: Vec<FailedStart>,
 }
 
 impl Found {
@@ -60,6 +63,7 @@ impl Found {
                 .iter()
                 .any(|file| folder.join(file).exists())
         {
+            self.failed_starts.extend(FailedStart::read(folder));
             // A folder that cannot be read, such as lost+found, matters only if a shard is missing.
             for inner in entries(folder, FileType::is_dir).unwrap_or_default() {
                 self.search(&inner, depth + 1);
@@ -73,13 +77,15 @@ pub(crate) fn run(args: &MergeArgs) -> anyhow::Result<Tally> {
     let accepted = args.accepted.read_if_present()?;
     let mut found = Found::default();
     for folder in &args.folders {
-        let before = found.parts.len() + found.problems.len();
+        let count = |it: &Found| it.parts.len() + it.problems.len() + it.failed_starts.len();
+        let before = count(&found);
         found.search(folder, 0);
-        if before == found.parts.len() + found.problems.len() {
+        if before == count(&found) {
             let reason = if folder.is_dir() { "has no shard" } else { "is no folder" };
             found.problems.push(format!("{} {reason}", folder.display()));
         }
     }
+    found.problems.extend(found.failed_starts.iter().filter_map(|it| it.problem(&found.parts)));
     if found.parts.is_empty() {
         let problems: Vec<_> =
             found.problems.iter().map(|problem| output::one_line(problem)).collect();

@@ -3,6 +3,7 @@
 use platform::output;
 use report::exit_code::Tally;
 
+use crate::executor::shards::FailedStart;
 use crate::run::process::relative_paths;
 use crate::suites::definition::{self, BUILT_IN, BuiltInSuite};
 use crate::suites::night::{Selection, SuiteSpec};
@@ -15,12 +16,14 @@ pub(crate) fn run(spec: &SuiteSpec) -> anyhow::Result<Tally> {
         }
         return Ok(Tally::done());
     };
-    let selection = Selection::new(name, spec)?;
     if spec.list {
-        output::result(&selection.listing());
+        output::result(&Selection::new(name, spec)?.listing());
         return Ok(Tally::done());
     }
-    let ended = selection.run(spec)?;
+    let run = || Selection::new(name, spec)?.run(spec);
+    let ended = run().inspect_err(|error| {
+        FailedStart::write(&spec.shard, &definition::name_of(name), &spec.out, error)
+    })?;
     relative_paths::print(&ended.summary);
     Ok(ended.tally)
 }

@@ -97,6 +97,7 @@ fn exported(night: &CampaignFolder, record: &Record) -> ExportedCampaign {
         exit: evaluation.tally().exit(),
         word: evaluation.verdict_word(),
         totals: record.totals(),
+        job_url: evaluation.job.url.clone(),
         failures: current.map(|item| item.title.clone()).collect(),
         further_runs: further.filter(|run| !runs.contains(run)).collect(),
         runs,

@@ -131,8 +131,12 @@ pub(crate) fn load(name: &str) -> Result<Suite, DefinitionError> {
     }
     let text = std::fs::read_to_string(path)
         .map_err(|source| DefinitionError::Read { path: name.to_owned(), source })?;
-    let stem = path.file_stem().map_or("suite".into(), |stem| stem.to_string_lossy());
-    parse(&stem, name, &text)
+    parse(&name_of(name), name, &text)
+}
+
+/// The name of the suite that the argument of `suite` selects: `ci` for `tests/ci.toml`.
+pub(crate) fn name_of(argument: &str) -> String {
+    Path::new(argument).file_stem().map_or("suite".into(), |stem| stem.to_string_lossy().into())
 }
 
 /// The absolute path of a file that a suite names, if it exists relative to the suite's file.

@@ -7,7 +7,7 @@ use report::files;
 use super::record::{FORMAT, NightRecord, Record};
 use super::regressions::{Changes, RegressionArgs};
 use super::trends::{self, Named};
-use super::{index, junit, released, sample_report};
+use super::{index, junit, last_good, released, sample_report};
 use crate::comparison::case_figures::CaseFigures;
 use crate::executor::folder::{CampaignFolder, CampaignFolders, INDEX, JUNIT};
 use crate::executor::run_record::RunRecord;
@@ -60,6 +60,7 @@ impl Record {
         options: RegressionArgs,
     ) -> anyhow::Result<Evaluation> {
         self.changes = Changes::of(night.name(), self, history, options);
+        self.can_be_last_good = last_good::can_be_last_good(self);
         self.campaign.compare(
             night.name(),
             history.iter().map(|it| (it.name.as_str(), &it.record.campaign)),

@@ -1,4 +1,5 @@
-//! `junit.xml` of a whole suite: one test suite for each workload, one case for each run.
+//! `junit.xml` of a whole suite: one test suite for each workload, and one test for each case. The
+//! seeds are in the text of a test, so that its name stays the same from night to night.
 
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use report::exit_code::Exit;
 use super::record::{Record, items_of};
 use crate::evaluation::{Item, ItemKind};
 use crate::executor::run_record::RunRecord;
-use crate::render::table::test_status;
+use crate::render::junit::test_status;
 
 /// Renders `junit.xml`. Cases that were not run are skipped tests.
 pub(super) fn render(record: &Record) -> Result<String, SerializeError> {
@@ -29,16 +30,13 @@ pub(super) fn render(record: &Record) -> Result<String, SerializeError> {
         let mut suite = TestSuite::new(workload);
         for case in record.cases.iter().filter(|case| case.workload == workload) {
             let runs = by_case.get(case.id.as_str()).map_or(&[][..], Vec::as_slice);
-            if runs.is_empty() {
-                let mut status = TestCaseStatus::skipped();
-                status.set_message("not run, out of time");
-                suite.add_test_case(TestCase::new(case.id.as_str(), status));
+            let mut items: Vec<&Item> = Vec::new();
+            for item in runs.iter().flat_map(|run| items_of(run, &evaluation)) {
+                rest.retain(|other| !std::ptr::eq(*other, item));
+                items.retain(|other| !std::ptr::eq(*other, item));
+                items.push(item);
             }
-            for run in runs {
-                let items = items_of(run, &evaluation);
-                rest.retain(|item| !items.iter().any(|own| std::ptr::eq(*own, *item)));
-                suite.add_test_case(test_case(run, &items));
-            }
+            suite.add_test_case(test_of_case(&case.id, runs, &items));
         }
         report.add_test_suite(suite);
     }
@@ -51,37 +49,48 @@ pub(super) fn render(record: &Record) -> Result<String, SerializeError> {
         }
         report.add_test_suite(suite);
     }
-    let mut suites = ["suite", "regressions"].map(TestSuite::new);
-    for item in rest {
-        let [suite, regressions] = &mut suites;
-        match item.kind {
-            ItemKind::Regression(_) => regressions.add_test_case(item.test_case()),
-            ItemKind::Unfinished => {
-                suite.add_test_case(TestCase::new("the suite has finished", test_status(&[item])))
-            }
-            _ => suite.add_test_case(item.test_case()),
-        };
+    let (metrics, others): (Vec<_>, Vec<_>) = rest.into_iter().partition(|item| {
+        matches!(item.kind, ItemKind::Regression(_) | ItemKind::UndecidedSlowdown(_))
+    });
+    for (name, items) in [("suite", others), ("regressions", metrics)] {
+        let mut suite = TestSuite::new(name);
+        suite.add_test_cases(evaluation.item_tests(&items));
+        report.add_test_suites((!items.is_empty()).then_some(suite));
     }
-    report.add_test_suites(suites.into_iter().filter(|suite| !suite.test_cases.is_empty()));
     report.add_test_suites(record.merged.iter().map(|_| evaluation.shard_tests()));
     ::report::junit::serialize(report)
 }
 
-fn test_case(run: &RunRecord, items: &[&Item]) -> TestCase {
+/// The test for the case `id`. `items` are the failing items in which its `runs` have a part.
+fn test_of_case(id: &str, runs: &[&RunRecord], items: &[&Item]) -> TestCase {
+    let describe = |run: &&RunRecord| {
+        let again = if run.repetition { " (again)" } else { "" };
+        let head = format!("seed {}{again}: {}", run.seed, run.exit().word());
+        let command = run.portable_command.as_ref().unwrap_or(&run.command);
+        match run.exit() {
+            Exit::Valid => head,
+            _ => format!("{head}: {}\nrepeat: {command}", run.summary),
+        }
+    };
+    let text = Vec::from_iter(runs.iter().map(describe)).join("\n");
     let mut status = test_status(items);
     if !items.is_empty() {
-        let summary = (items[0].title != run.summary).then(|| format!("{}\n", run.summary));
-        status.set_description(format!("{}repeat: {}", summary.unwrap_or_default(), run.command));
-    } else if run.exit() != Exit::Valid {
+        status.set_description(text.as_str());
+    } else if runs.iter().all(|run| run.exit() != Exit::Valid) {
         status = TestCaseStatus::skipped();
-        status.set_message(
-            run.accepted.as_ref().map_or(run.summary.clone(), |label| format!("accepted: {label}")),
-        );
+        status.set_message(match runs.last() {
+            None => "not run, out of time".to_owned(),
+            Some(RunRecord { accepted: Some(label), .. }) => format!("accepted: {label}"),
+            Some(run) => run.summary.clone(),
+        });
     }
-    let again = if run.repetition { " (again)" } else { "" };
-    let mut case = TestCase::new(format!("{} seed {}{again}", run.case, run.seed), status);
+    let mut case = TestCase::new(id, status);
     case.set_classname("run");
-    case.set_time(Duration::try_from_secs_f64(run.seconds).unwrap_or_default());
+    let seconds = runs.iter().map(|run| run.seconds).sum();
+    case.set_time(Duration::try_from_secs_f64(seconds).unwrap_or_default());
+    if items.is_empty() && !runs.is_empty() {
+        case.set_system_out(text);
+    }
     case
 }
 
@@ -92,7 +101,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn runs_are_cases_and_what_was_not_run_is_skipped() {
+    fn a_case_is_one_test_with_its_seeds_in_the_text() {
         let kill = case("register", "kill");
         let pause = case("register", "pause");
         let runs = vec![run(&kill, 1, 0), run(&kill, 2, 1)];

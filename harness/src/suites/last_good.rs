@@ -1,6 +1,5 @@
 //! `--last-good`: runs each case without faults in turns with the last good version of the system.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use record::output;
@@ -8,7 +7,8 @@ use report::exit_code::Exit;
 use serde::{Deserialize, Serialize};
 
 use super::definition::Case;
-use super::record::Record;
+use super::record::{CaseRecord, NightRecord, Record};
+use super::regressions::{Change, Changes, RegressionArgs};
 use super::rounds;
 use crate::comparison::case_figures::CaseFigures;
 use crate::comparison::series::Kind;
@@ -16,9 +16,14 @@ use crate::comparison::turns::{PAIRS_MAX, Turns};
 use crate::evaluation::{Item, Note};
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::RUNS;
+use crate::executor::node_data;
 use crate::executor::pool::{ChildRun, Pool, Request};
+use crate::render::portable_command;
 use crate::run::RunSpec;
 use crate::usage::BadUsage;
+
+const NEW_BASELINE: &str = "if the last good version is the one that fails, run one night with \
+    --new-baseline (the input `new-baseline` of the nightly workflow)";
 
 /// The pairs of runs of one case.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -35,10 +40,6 @@ pub(super) enum LastGood {
     Description(PathBuf),
 }
 
-fn has_no_faults(Case { spec, .. }: &Case) -> bool {
-    spec.faults == "none" && spec.steps.is_empty() && spec.scenario.is_none()
-}
-
 impl LastGood {
     pub(super) fn new(path: &Path, cases: &[Case]) -> Result<LastGood, BadUsage> {
         let refuse = |reason: String| BadUsage(format!("--last-good {}: {reason}", path.display()));
@@ -46,7 +47,7 @@ impl LastGood {
             .metadata()
             .and_then(|_| std::path::absolute(path))
             .map_err(|error| refuse(error.to_string()))?;
-        if !cases.iter().any(has_no_faults) {
+        if !cases.iter().any(|case| case.record.is_fault_free()) {
             return Err(refuse(
                 "only cases without faults run in turns\nhint: add a case with faults = [\"none\"]"
                     .to_owned(),
@@ -58,34 +59,64 @@ impl LastGood {
         })
     }
 
-    /// Makes one run at a time, below the folder `night`.
-    pub(super) fn take_turns(
+    /// Runs the fault-free cases in turns, one run at a time below the folder `night`, and stores the results
+    /// in `record`. If other cases were clearly slower than in the `history`, the slowest of them takes turns
+    /// too, without its faults. If both versions are equally slow there, the machine explains them all.
+    pub(super) fn compare(
         &self,
         runs: &ChildRuns,
         cases: &[Case],
-        record: &Record,
+        record: &mut Record,
+        history: &[NightRecord],
         night: &Path,
-    ) -> anyhow::Result<BTreeMap<String, CaseTurns>> {
-        let mut all = BTreeMap::new();
-        for case in cases.iter().filter(|case| has_no_faults(case) && !runs.is_stopped()) {
+    ) -> anyhow::Result<()> {
+        record.turns.clear();
+        record.slowed_by_machine.clear();
+        let slowdowns = Changes::of("", record, history, RegressionArgs::default()).undecided;
+        // A scenario file brings its own faults, and only quiet metrics can be measured without faults.
+        let can_be_decided = |change: &&Change| {
+            matches!(change.kind(), Kind::Latency | Kind::Pace)
+                && cases.iter().any(|it| it.record.id == change.case && it.spec.scenario.is_none())
+        };
+        let slowest = slowdowns
+            .iter()
+            .filter(can_be_decided)
+            .max_by(|a, b| a.factor().total_cmp(&b.factor()));
+        let takes_turns = |case: &&Case| {
+            case.record.is_fault_free() || slowest.is_some_and(|it| it.case == case.record.id)
+        };
+        for case in cases.iter().filter(takes_turns).filter(|_| !runs.is_stopped()) {
             output::note(&format!("in turns with the last good version: {}", case.record.id));
-            all.insert(case.record.id.clone(), self.of_case(runs, case, record.seed, night)?);
+            record.turns.insert(case.record.id.clone(), self.of_case(runs, case, record, night)?);
         }
-        Ok(all)
+        let pairs = slowest.and_then(|it| record.turns.get(&it.case)?.figures.0.get(&it.figure));
+        if pairs.is_some_and(|pairs| pairs.is_worse() == Some(false)) {
+            record.slowed_by_machine.extend(cases.iter().map(|case| case.record.id.clone()));
+        }
+        Ok(())
     }
 
     fn of_case(
         &self,
         runs: &ChildRuns,
         case: &Case,
-        seed: u64,
+        record: &Record,
         night: &Path,
     ) -> anyhow::Result<CaseTurns> {
+        // An accepted failure, such as a stale read, does not make the metrics of a run useless.
+        let has_passed = |run: &ChildRun| {
+            let evidence = run.evidence();
+            run.verdict() == Exit::Valid
+                || run.verdict() == Exit::Invalid
+                    && !evidence.failures.is_empty()
+                    && record.campaign.accepted.remaining(&evidence).is_empty()
+        };
         let mut turns = CaseTurns::default();
-        for pair in 0..PAIRS_MAX {
-            let job = rounds::turn(case, seed, pair);
+        for pair in (0..PAIRS_MAX).take_while(|_| runs.disk.admits_run(night, 0)) {
+            let job = rounds::turn(case, record.seed, pair);
             // The runs of the night judge the limits.
-            let tonight = job.spec.limits(Vec::new());
+            let mut tonight = job.spec.limits(Vec::new()).faults("none");
+            tonight.steps.clear();
             let sides = [("last good", self.in_place_of(&tonight)), ("new", tonight)];
             let mut figures = <[CaseFigures; 2]>::default();
             // A machine that becomes ever slower must not favour one side.
@@ -96,9 +127,10 @@ impl LastGood {
                 else {
                     return Ok(turns);
                 };
-                let Some(folder) = run.folder.as_ref().filter(|_| run.verdict() == Exit::Valid)
-                else {
-                    let command = spec.shell_command().unwrap_or_default();
+                let Some(folder) = run.folder.as_ref().filter(|_| has_passed(&run)) else {
+                    let command =
+                        portable_command::relative(&spec.shell_command().unwrap_or_default());
+                    run.folder.iter().for_each(|folder| node_data::make_sparse(folder));
                     turns.problem = Some(format!(
                         "A run of the {version} version failed: {} Repeat it with {command}",
                         reason(&run)
@@ -132,12 +164,42 @@ fn reason(run: &ChildRun) -> String {
     run.results.as_ref().map_or_else(|| run.stderr_tail(LINES), |results| results.summary.clone())
 }
 
+/// For each fault-free case of a night, whether the case passed: some run was valid or had only accepted
+/// failures, and no run had another failure. `None` for a case that did not run.
+pub(super) fn fault_free_cases(record: &Record) -> impl Iterator<Item = Option<bool>> {
+    let has_passed = |case: &CaseRecord| {
+        let runs = || record.runs_of(&case.id);
+        let has_failed = runs().any(|run| {
+            run.accepted.is_none() && matches!(run.exit(), Exit::Invalid | Exit::NotRecovered)
+        });
+        let has_passed = runs().any(|run| run.exit() == Exit::Valid || run.accepted.is_some());
+        runs().next().map(|_| has_passed && !has_failed)
+    };
+    record.cases.iter().filter(|case| case.is_fault_free()).map(has_passed)
+}
+
+/// Whether later nights may run this night's version as the last good one. A version that fails without
+/// faults would fail all their comparisons, and a slow version would hide its own regression.
+pub(super) fn can_be_last_good(record: &Record) -> bool {
+    let Changes { options, regressions, undecided, .. } = &record.changes;
+    // A missing shard or a failed turn may hide a regression.
+    let is_fast = regressions.is_empty()
+        && undecided.is_empty()
+        && !record.campaign.journal.ran_out_of_disk
+        && record.merged.iter().all(|merged| merged.problems.is_empty())
+        && record.turns.values().all(|turns| turns.problem.is_none());
+    record.finished.is_some()
+        && record.runs.iter().any(|run| run.exit() == Exit::Valid || run.accepted.is_some())
+        && fault_free_cases(record).all(|it| it == Some(true))
+        && (is_fast || options.new_baseline)
+}
+
 /// An item for each case whose turns have failed.
 pub(super) fn gaps(record: &Record) -> impl Iterator<Item = Item> {
     let needed = record.turns.iter().filter(|_| !record.changes.options.new_baseline);
     needed.filter_map(|(case, turns)| {
         Some(Item {
-            detail: Some(turns.problem.clone()?),
+            detail: Some(format!("{}; hint: {NEW_BASELINE}", turns.problem.as_ref()?)),
             ..Item::inconclusive(format!("{case} could not be compared with the last good version"))
         })
     })
@@ -158,4 +220,38 @@ pub(super) fn note(record: &Record) -> Note {
         }
     }
     Note::new("last good", "In turns with the last good version", lines)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::record::fixtures::{case, record, run};
+    use super::*;
+    use crate::executor::shards::Merged;
+
+    #[test]
+    fn only_a_night_whose_fault_free_cases_passed_can_be_the_last_good() {
+        let (quiet, kill) = (case("register", "none"), case("register", "kill"));
+        let night = |codes: &[i32]| {
+            let runs = codes.iter().map(|code| run(&quiet, 1, *code));
+            let runs = runs.chain([run(&kill, 1, 0), run(&kill, 2, 1)]);
+            record(vec![quiet.clone(), kill.clone()], runs.collect())
+        };
+        let results =
+            [&[0][..], &[2, 0], &[0, 1], &[2], &[]].map(|it| can_be_last_good(&night(it)));
+        assert_eq!(results, [true, true, false, false, false]);
+
+        let problem = Some("it failed".to_owned());
+        let turns = [("a".to_owned(), CaseTurns { problem, ..CaseTurns::default() })].into();
+        let merged = Some(Merged { problems: vec!["missing".to_owned()], ..Merged::default() });
+        for (mut night, is_new_baseline) in [
+            (Record { turns, ..night(&[0]) }, true),
+            (Record { merged, ..night(&[0]) }, true),
+            (Record { finished: None, ..night(&[0]) }, false),
+            (night(&[1]), false),
+        ] {
+            assert!(!can_be_last_good(&night));
+            night.changes.options.new_baseline = true;
+            assert_eq!(can_be_last_good(&night), is_new_baseline);
+        }
+    }
 }

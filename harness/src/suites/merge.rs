@@ -99,6 +99,7 @@ fn joined(mut whole: Record, mut other: Record) -> Record {
     whole.cases.append(&mut other.cases);
     whole.figures.append(&mut other.figures);
     whole.turns.append(&mut other.turns);
+    whole.slowed_by_machine.append(&mut other.slowed_by_machine);
     whole.runs.append(&mut other.runs);
     other.skipped.retain(|new| whole.skipped.iter().all(|known| known.case != new.case));
     whole.skipped.append(&mut other.skipped);

@@ -206,9 +206,7 @@ impl Selection {
             record,
             cases: &suite.cases,
             systems: &systems,
-
             has_budget: budget.is_some(),
-
             night: &night,
             home: &home,
             earlier: &earlier,
@@ -219,7 +217,8 @@ impl Selection {
 
         let mut record = source.record;
         if let Some(last_good) = last_good {
-            record.turns = last_good.take_turns(&runs, &suite.cases, &record, &night.path)?;
+            last_good.compare(&runs, &suite.cases, &mut record, history, &night.path)?;
+            record.campaign.journal.ran_out_of_disk |= runs.disk.has_run_out();
         }
         record.finished = (!runs.is_stopped()).then(now);
         let evaluation = record.publish(&home, &night, &earlier, history, spec.regressions)?;
@@ -302,8 +301,8 @@ fn open(
         !is_fresh
             && newest.finished.is_none()
             && newest.cases == cases
-// The runs of another commit say nothing about this one.
-&& newest.commit == current_commit()
+            // The runs of another commit say nothing about this one.
+            && newest.commit == current_commit()
             && spec.seed.is_none_or(|seed| seed == newest.seed)
     });
     if let Some(position) = continued {

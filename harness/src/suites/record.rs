@@ -58,6 +58,10 @@ impl CaseRecord {
         }
     }
 
+    pub(super) fn is_fault_free(&self) -> bool {
+        self.faults == "none" && !self.has_option("step") && !self.has_option("scenario")
+    }
+
     /// Whether the suite's file gives it this option.
     pub(super) fn has_option(&self, name: &str) -> bool {
         let prefix = format!("--{name}=");
@@ -97,8 +101,14 @@ pub(super) struct Record {
     /// By [`CaseRecord::id`], with `--last-good`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) turns: BTreeMap<String, CaseTurns>,
+    /// The cases that ran on a machine on which the last good version was clearly slower than usual too.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) slowed_by_machine: BTreeSet<String>,
     #[serde(default)]
     pub(super) changes: Changes,
+    /// Whether later nights may use this night's commit with `--last-good`. `.ci/nightly` reads this field.
+    #[serde(default)]
+    pub(super) can_be_last_good: bool,
     /// The case and the seed of the run whose report the night keeps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) sample_report: Option<String>,
@@ -153,12 +163,17 @@ impl Record {
                 "Changes that may have another cause",
                 self.changes.uncertain.clone(),
             ),
+            Note::new(
+                "not run",
+                "Cases that did not run",
+                self.not_run().iter().map(|it| it.id.clone()).collect(),
+            ),
             Note::new("skipped", "Skipped", self.skipped.iter().map(ToString::to_string).collect()),
         ]);
         evaluation
     }
 
-    /// Its result in a few words. A pass says how many cases the budget has left to it.
+    /// The result in a few words, with the number of cases that ran if the budget has left some out.
     pub(super) fn headline(&self, evaluation: &Evaluation) -> String {
         let have_runs_passed =
             evaluation.failing_items().all(|it| matches!(it.kind, ItemKind::Regression(_)));
@@ -169,7 +184,10 @@ impl Record {
         if !self.changes.regressions.is_empty() {
             parts.push(words::counted(self.changes.regressions.len() as u64, "regression"));
         }
-        if have_runs_passed && !self.not_run().is_empty() {
+        if !self.changes.undecided.is_empty() {
+            parts.push(words::counted(self.changes.undecided.len() as u64, "undecided slowdown"));
+        }
+        if !self.not_run().is_empty() {
             parts.push(self.cases_run());
         }
         parts.extend(self.lacks_baseline().then(|| "no baseline".to_owned()));

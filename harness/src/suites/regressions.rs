@@ -10,7 +10,7 @@ use report::words;
 use serde::{Deserialize, Serialize};
 
 use super::record::{NightRecord, Record};
-use super::trends;
+use super::{last_good, trends};
 use crate::comparison::case_figures::CaseFigures;
 use crate::comparison::nights::decisive_figures;
 use crate::comparison::rule::Conditions;
@@ -23,10 +23,16 @@ const BASELINE_NIGHTS: usize = 7;
 /// Longest value of an option in a line, in characters.
 const VALUE_LENGTH_MAX: usize = 80;
 
+const NEEDS_TURNS: &str = "the machine or the seed may be the cause; hint: run the suite with --last-good \
+    and the earlier version to decide that, or pass --new-baseline to accept the slowdown";
+const NOISY_TURNS: &str = "the runs in turns were too noisy to prove a regression; hint: repeat the suite \
+    on a quieter machine or with a longer time-limit, or pass --new-baseline to accept the slowdown";
+
 /// Options of `suite` and `merge`.
 #[derive(Debug, Clone, Copy, Default, clap::Args, Serialize, Deserialize)]
 pub(crate) struct RegressionArgs {
-    /// Exit with 1 if a figure of a suite has become worse than in earlier nights
+    /// Exit with 1 if a figure of a suite has become worse than in earlier nights, and with 2 for a clear
+    /// slowdown that the machine may have caused
     #[arg(long)]
     pub(crate) fail_on_regression: bool,
     /// Accept this night's figures: compare later nights with it, and not with earlier nights
@@ -42,7 +48,10 @@ pub(super) struct Changes {
     /// The number of figures that had a baseline.
     pub(super) compared: usize,
     pub(super) regressions: Vec<Change>,
-    /// A line for each change that the machine or the seed may have caused.
+    /// The slowdowns that are too large to ignore, although the machine or the seed may have caused them.
+    #[serde(default)]
+    pub(super) undecided: Vec<Change>,
+    /// A line for each smaller change that the machine or the seed may have caused.
     pub(super) uncertain: Vec<String>,
     /// A line for each regression that has ended with this night.
     pub(super) ended: Vec<String>,
@@ -86,6 +95,15 @@ impl Change {
         format!("{}: {}", self.case, self.amount())
     }
 
+    pub(super) fn kind(&self) -> Kind {
+        self.now.kind
+    }
+
+    /// The factor by which the median has become worse.
+    pub(super) fn factor(&self) -> f64 {
+        self.now.median() as f64 / self.baseline.median().max(1) as f64
+    }
+
     /// The title without the case.
     pub(super) fn amount(&self) -> String {
         let Change { figure, baseline, now, .. } = self;
@@ -102,9 +120,13 @@ impl Change {
 
     pub(super) fn details(&self) -> String {
         let source = match self.is_from_turns {
-true => "The median pair of runs in turns; only a night with --last-good or --new-baseline ends this regression".to_owned(),
-false => format!("Medians of {} and {} samples", self.baseline.count(), self.now.count()),
-};
+            true => "The median pair of runs in turns; only a night with --last-good or \
+                     --new-baseline ends this regression"
+                .to_owned(),
+            false => {
+                format!("Medians of {} and {} samples", self.baseline.count(), self.now.count())
+            }
+        };
         let mut text =
             format!("Worse since {}; last good in {}. {source}.", self.since, self.last_good);
         if !self.inputs.is_empty() {
@@ -119,10 +141,9 @@ impl Changes {
         self.options.fail_on_regression && !self.regressions.is_empty()
     }
 
-    /// An item for each regression of this night, and for each regression that has ended.
+    /// An item for each regression and each undecided slowdown, and for each regression that has ended.
     pub(super) fn items(&self, record: &Record) -> impl Iterator<Item = Item> {
-        let exit = if self.fails() { Exit::Invalid } else { Exit::Valid };
-        let open = self.regressions.iter().map(move |change| Item {
+        let item = move |change: &Change, kind: fn(String) -> ItemKind, exit| Item {
             reasons: vec![change.details()],
             age: Some(change.age.clone()),
             runs: record.runs_of(&change.case).count() as u64,
@@ -133,12 +154,18 @@ impl Changes {
                 .next()
                 .map(|run| run.portable_command.as_ref().unwrap_or(&run.command).clone()),
             ..Item::new(
-                ItemKind::Regression(format!("{}: {}", change.case, change.figure)),
-                exit,
+                kind(format!("{}: {}", change.case, change.figure)),
+                if self.options.fail_on_regression { exit } else { Exit::Valid },
                 change.title(),
             )
+        };
+        let open =
+            self.regressions.iter().map(move |it| item(it, ItemKind::Regression, Exit::Invalid));
+        let undecided = self.undecided.iter().map(move |change| Item {
+            detail: Some(if change.is_from_turns { NOISY_TURNS } else { NEEDS_TURNS }.to_owned()),
+            ..item(change, ItemKind::UndecidedSlowdown, Exit::Unknown)
         });
-        open.chain(self.ended.iter().map(|line| Item {
+        open.chain(undecided).chain(self.ended.iter().map(|line| Item {
             age: Some(FailureAge { status: Novelty::Gone, ..FailureAge::default() }),
             ..Item::new(ItemKind::Past, Exit::Valid, format!("Back at the baseline: {line}"))
         }))
@@ -175,11 +202,9 @@ impl Changes {
                 let is_decided =
                     turns.decide(figure, Conditions::between(tonight, tonight, figures)).is_some();
                 let was_from_turns = history.open(figure).is_some_and(|it| it.is_from_turns);
-                match turns
-                    .0
-                    .get(figure)
-                    .filter(|it| is_decided || was_from_turns && it.is_worse().is_some())
-                {
+                match turns.0.get(figure).filter(|it| {
+                    is_decided || it.stays_undecided() || was_from_turns && it.is_worse().is_some()
+                }) {
                     Some(pairs) => changes.add_turns(&history, figure, pairs),
                     None => changes.add(&history, figure, figures),
                 }
@@ -193,7 +218,10 @@ impl Changes {
         self.compared += 1;
         let [baseline, now] = pairs.typical();
         let open = history.open(figure);
-        if pairs.is_worse() == Some(true) {
+        if pairs.stays_undecided() && open.is_none() {
+            let change = history.change(figure, &baseline, &now);
+            self.undecided.push(Change { is_from_turns: true, ..change });
+        } else if pairs.is_worse() != Some(false) {
             let change =
                 open.map_or_else(|| history.change(figure, &baseline, &now), Change::ongoing);
             self.regressions.push(Change { baseline, now, is_from_turns: true, ..change });
@@ -219,6 +247,14 @@ impl Changes {
                 .measured(figure)
                 .filter(|it| it.night.record.changes.regression(case, figure).is_none()),
         );
+        // An undecided slowdown keeps its baseline, or the slow night would make the next night green.
+        let mut undecided = last.night.record.changes.undecided.iter();
+        if let Some(open) =
+            undecided.find(|it| it.case == case && it.figure == figure && !it.is_from_turns)
+            && now.is_clearly_worse_than(&open.baseline, against(last))
+        {
+            return self.add_clear_slowdown(history, Change { now: now.clone(), ..open.ongoing() });
+        }
         if now.kind == Kind::Cpu && good.iter().any(|it| !against(it).has_other_processor) {
             good.retain(|it| !against(it).has_other_processor);
         }
@@ -235,12 +271,23 @@ impl Changes {
                 baseline.extend(series);
             }
         }
-        if now.is_worse_than(&baseline, conditions) {
-            let change = Change { runs_with_other_seeds, ..history.change(figure, &baseline, now) };
+        let change = Change { runs_with_other_seeds, ..history.change(figure, &baseline, now) };
+        if now.is_clearly_worse_than(&baseline, conditions) {
+            self.add_clear_slowdown(history, change);
+        } else if now.is_worse_than(&baseline, conditions) {
             match conditions.other_cause(now.kind) {
                 Some(cause) => self.uncertain.push(format!("{}; {cause}", change.title())),
                 None => self.regressions.push(change),
             }
+        }
+    }
+
+    fn add_clear_slowdown(&mut self, history: &CaseHistory<'_>, change: Change) {
+        if history.record.slowed_by_machine.contains(history.case) {
+            let cause = "the last good version was as slow on this machine";
+            self.uncertain.push(format!("{}; {cause}", change.title()));
+        } else {
+            self.undecided.push(change);
         }
     }
 
@@ -314,8 +361,8 @@ struct EarlierCase<'a> {
     figures: &'a CaseFigures,
 }
 
-/// The finished nights since the baseline began that ran the case in the same world, and without
-/// another planted bug.
+/// The finished nights since the baseline began that ran the case in the same world, without another planted
+/// bug, and without a failure in a fault-free case.
 fn comparable<'a>(
     case: &str,
     tonight: &CaseFigures,
@@ -327,7 +374,10 @@ fn comparable<'a>(
             && (bug == "none" || bug == tonight.inputs.text("bug"))
     };
     let mut cases = Vec::new();
-    for night in earlier.iter().filter(|night| night.record.finished.is_some()) {
+    let is_sound = |record: &Record| {
+        record.finished.is_some() && last_good::fault_free_cases(record).all(|it| it != Some(false))
+    };
+    for night in earlier.iter().filter(|night| is_sound(&night.record)) {
         let figures = night.record.figures.get(case).filter(is_comparable);
         cases.extend(figures.map(|figures| EarlierCase { night, figures }));
         if night.record.changes.options.new_baseline {
@@ -426,6 +476,23 @@ mod tests {
         let fixed = add(&mut nights, sealed(620), FAILING).changes;
         assert!(!fixed.fails() && fixed.ended.len() == 1);
         assert!(add(&mut nights, sealed(900), FAILING).changes.fails());
+    }
+
+    #[test]
+    fn a_clear_slowdown_of_real_runs_gives_exit_code_2_until_it_is_decided() {
+        let mut nights = Vec::new();
+        let mut night = |ms, options| {
+            let night = add(&mut nights, figures("real", Kind::Latency, ms), options);
+            nights.truncate(1);
+            night.evaluate()
+        };
+        let codes = [10, 15, 45, 45, 45].map(|ms| night(ms, FAILING).tally().exit_code());
+        assert_eq!(codes, [0, 0, 2, 2, 2]);
+        let only_listed = night(45, RegressionArgs::default());
+        assert_eq!(only_listed.tally().exit_code(), 0);
+        assert!(only_listed.terminal("".as_ref()).contains("hint: run the suite with --last-good"));
+        night(45, RegressionArgs { new_baseline: true, ..FAILING });
+        assert_eq!(night(45, FAILING).tally().exit_code(), 0);
     }
 
     #[test]

@@ -55,6 +55,7 @@ mod program_name;
 mod project;
 mod protocols;
 mod published_bugs;
+mod red_nights;
 mod reruns;
 mod run_folder;
 mod running_damage;
@@ -97,6 +98,7 @@ fn tests() -> Vec<test_runner::Test> {
         bugs::tests(),
         published_bugs::tests(),
         nights::tests(),
+        red_nights::tests(),
         one_finding_per_defect::tests(),
         one_judge::tests(),
         interrupted::tests(),

@@ -134,6 +134,7 @@ fn shards_travel_as_archives() {
     script(&dir, &[".ci/nightly", "run"], &[("SHARD", "2/2")]).assert_code(0);
     script(&dir, &[".ci/nightly", "merge"], &[("FAILS", "merge")]).assert_code(1);
     assert!(path("shard/1/2").exists() && path("shard/2/2").exists());
+    assert!(!path("shard/shards/hunt-1-of-2/error.txt").exists(), "exit code 1 is a result");
     let calls = fs::read_to_string(path("calls")).expect("the script wrote it");
     assert_eq!(calls.matches("--shard=2/2 --earlier=results --out=shard\n").count(), 2, "{calls}");
     assert!(
@@ -240,12 +241,8 @@ good_after() {
     test "$(cat results/last-good)" = "$2"
 }
 head=$(git rev-parse HEAD)
-good_after '{"changes": {"regressions": []}, "turns": {"a": {"problem": null}}}' "$head"
-good_after '{"changes": {"new_baseline": true}, "turns": {"a": {"problem": "x"}}}' "$head"
-good_after '{"changes": {"regressions": [{}]}}' old
-good_after '{"turns": {"a": {"problem": "x"}}}' old
-good_after '{"merged": {"problems": ["x"]}}' old
-good_after '{"finished": null}' old
+good_after '{"can_be_last_good": true}' "$head"
+good_after '{"can_be_last_good": false}' old
 export HARNESS=echo LAST_GOOD=older
 "$CI_SCRIPTS/nightly" run | grep '^suite .* --last-good=older'
 NEW_BASELINE=yes "$CI_SCRIPTS/nightly" run | grep '^suite ' | grep -v last-good

@@ -4,12 +4,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use platform::output;
 use report::exit_code::Tally;
 use serde::{Deserialize, Serialize};
 
 use super::ShardRecord;
-use crate::executor::file_tree::{copy_file, create_folder, entries, is_below};
+use crate::executor::disk_space::spare_bytes;
+use crate::executor::file_tree::{copy_file, create_folder, entries, is_below, remove_folder};
 use crate::executor::folder::RUNS;
+use crate::executor::node_data;
 use crate::run::sealed_world::kept_files;
 
 /// The file in a merged campaign that holds a copy of [`Merged`], which is quicker to read than the
@@ -49,34 +52,80 @@ impl Part {
         command.replace(&from, &to)
     }
 
-    /// Links or copies the files of one run into the merged campaign. `merged_folder` comes from
-    /// [`Part::merged_folder`]. Returns false if the shard no longer has the files.
+    /// The folder in this shard that [`Part::merged_folder`] has mapped to `merged_folder`, relative to `runs`.
+    fn own_folder<'a>(&self, merged_folder: &'a str) -> Option<&'a str> {
+        merged_folder.strip_prefix(&format!("{RUNS}/{}-", self.number))
+    }
+
+    /// Links or copies the files of one run into the merged campaign, without its node data.
+    /// `merged_folder` comes from [`Part::merged_folder`]. Returns false if the shard no longer has the
+    /// files, or the disk has no room for them.
     pub(crate) fn import_run(&self, merged_folder: &str, campaign: &Path) -> anyhow::Result<bool> {
-        let own = merged_folder.strip_prefix(&format!("{RUNS}/{}-", self.number));
-        let Some(slot) = own.and_then(|own| own.split('/').next()) else { return Ok(false) };
-        let from = self.folder.join(RUNS).join(slot);
+        let slot = self.own_folder(merged_folder).and_then(|own| own.split('/').next());
+        let Some(slot) = slot else { return Ok(false) };
         let to = campaign.join(RUNS).join(format!("{}-{slot}", self.number));
-        if !to.exists() && from.symlink_metadata().is_ok_and(|metadata| metadata.is_dir()) {
-            link_tree(&from, &to)?;
+        import_folder(&self.folder.join(RUNS).join(slot), &to)
+    }
+
+    /// Adds the node data to a run that [`Part::import_run`] has imported. Returns whether the run has any.
+    pub(crate) fn import_node_data(
+        &self,
+        merged_folder: &str,
+        campaign: &Path,
+    ) -> anyhow::Result<bool> {
+        let to = campaign.join(merged_folder);
+        let Some(own) = self.own_folder(merged_folder).filter(|_| to.exists()) else {
+            return Ok(false);
+        };
+        let from = self.folder.join(RUNS).join(own);
+        let mut has_data = false;
+        for data in node_data::folders(&from) {
+            has_data |= import_folder(&data, &to.join(data.strip_prefix(&from)?))?;
         }
-        Ok(to.exists())
+        // A copy on another file system has lost its holes.
+        node_data::make_sparse(&to);
+        Ok(has_data)
     }
 }
 
-/// Copies a folder, with hard links where that is possible. Symbolic links are left out.
+/// Copies the folder `from` unless `to` exists, and returns whether `to` exists afterwards. A copy that would
+/// leave no room for the merged result is left out with a warning.
+fn import_folder(from: &Path, to: &Path) -> anyhow::Result<bool> {
+    if !to.exists() && from.symlink_metadata().is_ok_and(|metadata| metadata.is_dir()) {
+        match link_tree(from, to) {
+            Err(error) if error.is::<NoRoom>() => {
+                output::note(&format!("warning: {} is left out: {error}", from.display()));
+                remove_folder(to)?;
+            }
+            result => result?,
+        }
+    }
+    Ok(to.exists())
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("the disk is nearly full")]
+struct NoRoom;
+
+/// Copies a folder, with hard links where that is possible. Symbolic links and node data are left out.
 fn link_tree(from: &Path, to: &Path) -> anyhow::Result<()> {
     create_folder(to)?;
     let place =
         |path: &Path| path.strip_prefix(from).map(|name| to.join(name)).context("find a file");
     for file in entries(from, fs::FileType::is_file)? {
-        if kept_files::is_content(&file) {
-            kept_files::store(&file, &place(&file)?, to)?;
-        } else {
-            fs::hard_link(&file, place(&file)?).or_else(|_| copy_file(&file, from, to))?;
+        let is_shared = kept_files::is_content(&file);
+        if !is_shared && fs::hard_link(&file, place(&file)?).is_ok() {
+            continue;
+        }
+        anyhow::ensure!(file.metadata()?.len() <= spare_bytes(to), NoRoom);
+        match is_shared {
+            true => kept_files::store(&file, &place(&file)?, to)?,
+            false => copy_file(&file, from, to)?,
         }
     }
     entries(from, fs::FileType::is_dir)?
         .iter()
+        .filter(|inner| !node_data::is_data_folder(inner))
         .try_for_each(|inner| link_tree(inner, &place(inner)?))
 }
 

@@ -8,6 +8,7 @@
 //! Shards do not communicate. A shard depends only on its options and on earlier merged campaigns,
 //! and a shard that was stopped resumes when its command is run again.
 
+mod failed_start;
 mod merged;
 mod record;
 pub(crate) mod round;
@@ -19,6 +20,7 @@ use std::str::FromStr;
 use clap::Args;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::failed_start::FailedStart;
 pub(crate) use self::merged::{MERGED, Merged, MergedCampaign, Part};
 pub(crate) use self::record::{SHARD, ShardRecord, ShardRun};
 
@@ -60,6 +62,11 @@ impl Shard {
 
     pub(crate) fn count(self) -> usize {
         self.count.into()
+    }
+
+    /// The name of the folder with every execution of this shard of `group`, such as `hunt-2-of-4`.
+    fn home_name(self, group: &str) -> String {
+        format!("{group}-{}-of-{}", self.index, self.count)
     }
 
     /// Whether the item with the number `item` belongs to this shard, if items are assigned

@@ -19,7 +19,7 @@ use crate::executor::folder::CampaignFolders;
 pub(crate) const SHARD: &str = "shard.json";
 const FORMAT: u32 = 1;
 /// The subfolder of a folder of results that holds all shards.
-const FOLDER: &str = "shards";
+pub(super) const FOLDER: &str = "shards";
 
 /// The content of `shard.json`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -86,8 +86,7 @@ impl ShardRecord {
     /// The folder below `out` that holds every execution of this shard, such as
     /// `shards/hunt-2-of-4`.
     pub(crate) fn home(&self, out: &Path) -> anyhow::Result<CampaignFolders> {
-        let Shard { index, count } = self.shard;
-        CampaignFolders::new(&out.join(FOLDER), &format!("{}-{index}-of-{count}", self.group))
+        CampaignFolders::new(&out.join(FOLDER), &self.shard.home_name(&self.group))
     }
 
     /// The folder of the newest execution of this shard in `home`, if that execution can be

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use report::exit_code::Exit;
@@ -237,7 +237,7 @@ impl<'a> CandidateRunner<'a> {
                 match &run.folder {
                     Some(folder) if outcome == OracleAnswer::Same => {
                         if !self.keeps_data {
-                            remove_data(folder);
+                            crate::executor::node_data::remove(folder);
                         }
                         self.first_failed.get_or_insert_with(|| folder.clone());
                         self.last_failed = Some(folder.clone());
@@ -314,17 +314,6 @@ fn with_seed(candidate: &RunSpec, seed: u64) -> RunSpec {
         tried.seed = Some(seed);
     }
     tried
-}
-
-/// Removes the nodes' data directories, which are large.
-fn remove_data(folder: &Path) {
-    let nodes = std::fs::read_dir(folder.join("nodes")).into_iter().flatten().flatten();
-    for node in nodes {
-        // If the data cannot be deleted, the user finds it in the folder.
-        for name in ["data", "disk"] {
-            let _ = std::fs::remove_dir_all(node.path().join(name));
-        }
-    }
 }
 
 /// The key under which the answer for `candidate` is cached: the text of its scenario.

@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 
 use platform::{output, own_process};
-use report::{recorded_run, words};
+use report::{files, recorded_run, words};
 use sealed::{Ended, FixedPlaces, HostFiles};
 use serde::{Deserialize, Serialize};
 
@@ -90,6 +90,19 @@ pub(super) fn read(run: &Path) -> Option<WorldFile> {
     serde_json::from_slice(&std::fs::read(run.join(WORLD)).ok()?).ok()
 }
 
+/// Removes all hashes, and the list of the machine's files, from the `world.json` of a run that has one.
+pub(crate) fn remove_hashes(run: &Path) -> Result<(), files::WriteError> {
+    let Some(mut world) = read(run) else {
+        // A damaged file may still contain hashes. Most runs have no such file.
+        let _ = std::fs::remove_file(run.join(WORLD));
+        return Ok(());
+    };
+    world.files = HostFiles::default();
+    world.ended.fingerprint.code.clear();
+    world.ended.hash = 0;
+    files::write_json(&run.join(WORLD), &world)
+}
+
 /// The bytes of the program tell, because a version number stays the same over many builds.
 pub(super) fn maker(run: &Path) -> Maker {
     let is_own =
@@ -101,6 +114,13 @@ pub(super) fn maker(run: &Path) -> Maker {
 pub(crate) fn warn_of_maker(run: &Path) -> Maker {
     if maker(run) == Maker::This {
         return Maker::This;
+    }
+    if ended(run).is_some_and(|ended| ended.fingerprint.code.is_empty()) {
+        output::note(
+            "warning: this run comes from a site, which has no hashes of programs and files, so changes to \
+             them cannot be named",
+        );
+        return Maker::Another;
     }
     let before = recorded_run::info(run).map(|info| info.version).unwrap_or_default();
     let now = crate::host::version();
@@ -190,6 +210,10 @@ pub(crate) fn compare(before: &Path, now: &Path) -> io::Result<Repetition> {
         });
     }
     let calls = |run: &Path| run.join(sealed::CALLS);
+    if !calls(before).exists() {
+        lines.push(format!("system calls   not compared: a site leaves out {}", sealed::CALLS));
+        return Ok(Repetition { is_exact, has_same_history, lines });
+    }
     lines.push(match sealed::compare(&calls(before), &calls(now))? {
         None => "system calls   the same".to_owned(),
         // A program may look its user up, or pass the id on.

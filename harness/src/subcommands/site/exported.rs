@@ -1,4 +1,6 @@
 //! The list of the files of a run that a site gets. Other files may have passwords, or the data of a node.
+//! `calls.log` and `world.json` have hashes of the files that a run has read, from which a short secret can
+//! be recovered; so the first is left out, and the hashes are removed from the copy of the second.
 
 use std::path::Path;
 
@@ -6,8 +8,7 @@ use record::commands;
 
 use crate::run::records::recorded_variables;
 
-const FILES: [&str; 29] = [
-    "calls.log",
+const FILES: [&str; 28] = [
     "clients.log",
     commands::FILE,
     "costs.json",

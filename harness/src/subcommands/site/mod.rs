@@ -20,6 +20,8 @@ use crate::executor::file_tree::{
 };
 use crate::executor::folder::{CampaignFolders, FolderLock, RUNS};
 
+use crate::executor::disk_space::spare_bytes;
+use crate::run::sealed_world::repetition;
 use crate::usage::{BadUsage, bytes};
 use crate::{search, suites};
 
@@ -69,9 +71,18 @@ fn export(args: &SiteArgs, names: Vec<String>, site: &Path) -> anyhow::Result<St
 
     // First the complete site without any run, so that every link has a target.
     write_index(runs.len())?;
-    for run in &runs {
-        create_folder(&site.join(run))?;
-        files::write_atomically(&site.join(run).join("report.html"), page::NO_REPORT.as_bytes())?;
+    for group in &groups {
+        for night in &group.nights {
+            let folder = site.join(&group.name).join(&night.name);
+            let placeholder = page::no_report(night.job_url.as_deref());
+            for run in night.runs.iter().chain(&night.further_runs).filter(|run| is_below(run)) {
+                create_folder(&folder.join(run))?;
+                files::write_atomically(
+                    &folder.join(run).join("report.html"),
+                    placeholder.as_bytes(),
+                )?;
+            }
+        }
     }
     let pages = site_size()?;
     let mut free = (args.max_size as u64).checked_sub(pages).ok_or_else(|| {
@@ -85,9 +96,10 @@ fn export(args: &SiteArgs, names: Vec<String>, site: &Path) -> anyhow::Result<St
     runs.retain(|run| !is_only_recorded(&args.results, run));
     let mut left_out = 0;
     for run in &runs {
-        match run_files(&args.results, run, free) {
+        match run_files(&args.results, run, site, free) {
             Ok((files, size)) => {
                 files.iter().try_for_each(|file| copy_file(file, &args.results, site))?;
+                repetition::remove_hashes(&site.join(run))?;
                 free -= size;
             }
             Err(reason) => {
@@ -152,11 +164,17 @@ fn is_only_recorded(results: &Path, run: &Path) -> bool {
 }
 
 /// The files of a run, and the bytes that they add to the site, if these are at most `free`.
-fn run_files(results: &Path, run: &Path, free: u64) -> anyhow::Result<(Vec<PathBuf>, u64)> {
+fn run_files(
+    results: &Path,
+    run: &Path,
+    site: &Path,
+    free: u64,
+) -> anyhow::Result<(Vec<PathBuf>, u64)> {
     let run = results.join(run);
     let mut files = files_below(&run, RUN_DEPTH)?;
     files.retain(|file| exported::is_exported(&run, file));
     let size = install::size_of(&files, results)?;
+    anyhow::ensure!(size <= spare_bytes(site), "the disk is nearly full");
     anyhow::ensure!(size <= free, "its {} bytes do not fit into --max-size", words::count(size));
     Ok((files, size))
 }

@@ -1,6 +1,6 @@
 //! The start page of a site: every night with its failures.
 
-use maud::{Markup, html};
+use maud::{DOCTYPE, Markup, html};
 use report::html::verdict_class;
 use report::words;
 
@@ -12,11 +12,21 @@ use crate::suites::trends;
 /// Most failures of a night on the start page.
 const FAILURES_MAX: usize = 5;
 
-/// The page in place of a report that is not in the site.
-pub(super) const NO_REPORT: &str = "<!DOCTYPE html><html lang=\"en\"><title>No report</title>\
-    <p>This run is no longer kept, did not fit into the size limit of the site, or has no report. \
-    The artifacts of its CI job may still have it. \
-    The page that links here has the command that repeats it.";
+/// The page in place of a report that is not in the site. `job_url` leads to the CI job that made the run.
+pub(super) fn no_report(job_url: Option<&str>) -> String {
+    let page = html! {
+        (DOCTYPE) html lang="en" {
+            title { "No report" }
+            p {
+                "This run is no longer kept, did not fit into the size limit of the site, or has no report. "
+                "The artifacts of "
+                @match job_url { Some(url) => a href=(url) { "its CI job" }, None => "its CI job", }
+                " may still have the run. The page that links here has the command that repeats the run."
+            }
+        }
+    };
+    page.into_string()
+}
 
 /// The nights in one folder of the results, newest first.
 pub(super) struct Group {
@@ -72,6 +82,7 @@ fn row(folder: &str, night: &ExportedCampaign) -> Markup {
             td class=(verdict_class(verdict)) { span.cell-verdict { (sign(verdict)) " " (night.word) } }
             td {
                 (night.totals)
+                @if let Some(url) = &night.job_url { " · " a href=(url) { "CI job" } }
                 @if !night.failures.is_empty() {
                     ul {
                         @for failure in night.failures.iter().take(FAILURES_MAX) { li { (failure) } }
