@@ -155,24 +155,27 @@ impl Series {
     /// to ignore. With `--fail-on-regression` it gives exit code 2, until runs in turns decide it.
     pub(crate) fn is_clearly_worse_than(&self, baseline: &Series, conditions: Conditions) -> bool {
         let usual = median(&baseline.at_worst());
-        let is_typical = matches!(self.kind, Kind::Latency | Kind::Pace);
-        // Only a simulation draws its disks from the seed, so the seed does not move a real run's median.
-        let conditions = match is_typical && !conditions.is_sealed {
-            true => Conditions { runs_with_other_seeds: None, ..conditions },
-            false => conditions,
-        };
         let ignored = match self.kind {
             _ if conditions.is_drawn || conditions.other_cause(self.kind).is_none() => {
                 return false;
             }
             Kind::Memory | Kind::Data => return false,
+
             Kind::Latency | Kind::Pace if conditions.is_sealed => {
                 usual.saturating_add(SYNCS_PER_OPERATION_MAX * SEALED_SYNC / 2)
             }
+            // Only a simulation draws its disks from the seed, so the seed does not move a real run's median.
             Kind::Latency | Kind::Pace => usual,
+            // The other metrics vary much more by chance, and with the faults that a seed draws.
+            _ if !self.is_worse_than(baseline, conditions) => return false,
             kind => conditions.tolerated(kind, usual),
         };
-        self.is_worse_than(baseline, conditions)
+        // A short run has too few samples for the strict rank test, and such a factor is seldom chance.
+        let is_no_chance = self.chance(baseline) <= FALSE_ALARMS
+            || self.at_best().first() > baseline.at_worst().last().max(baseline.by_chance.as_ref());
+        self.is_measured()
+            && baseline.is_measured()
+            && is_no_chance
             && self.median() as f64 > MACHINE_EFFECT * ignored as f64
     }
 
@@ -279,7 +282,7 @@ mod tests {
         let real = Conditions { is_sealed: false, runs_with_other_seeds: Some(1), ..SCRIPTED };
         let is_clear = |kind, factor: u64, conditions| {
             let series =
-                |factor| Series::new(kind, Vec::from_iter((300..306).map(|it| it * factor)));
+                |factor| Series::new(kind, Vec::from_iter((300..308).map(|it| it * factor)));
             series(factor * 100).is_clearly_worse_than(&series(1_000), conditions)
         };
         assert!(is_clear(Kind::Latency, 30, real) && !is_clear(Kind::Latency, 18, real));

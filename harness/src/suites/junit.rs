@@ -108,14 +108,15 @@ mod tests {
         let xml = render(&record(vec![kill, pause], runs)).unwrap();
         expect![[r#"
             <?xml version="1.0" encoding="UTF-8"?>
-            <testsuites name="nightly" tests="3" skipped="1" failures="1" errors="0" time="140.000">
-                <testsuite name="register" tests="3" skipped="1" errors="0" failures="1" time="140.000">
-                    <testcase name="register kill seed 1" classname="run" time="70.000"/>
-                    <testcase name="register kill seed 2" classname="run" time="70.000">
+            <testsuites name="nightly" tests="2" skipped="1" failures="1" errors="0" time="140.000">
+                <testsuite name="register" tests="2" skipped="1" errors="0" failures="1" time="140.000">
+                    <testcase name="register kill" classname="run" time="140.000">
                         <failure message="every key has a legal order" type="invalid">every key has a legal order
+            seed 1: valid
+            seed 2: invalid: every key has a legal order
             repeat: harness --seed 2</failure>
                     </testcase>
-                    <testcase name="register pause">
+                    <testcase name="register pause" classname="run" time="0.000">
                         <skipped message="not run, out of time"/>
                     </testcase>
                 </testsuite>

@@ -440,7 +440,7 @@ mod tests {
         let stopped = Record { finished: None, ..night };
         assert_eq!(
             (stopped.evaluate().tally().exit_code(), &*stopped.headline(&stopped.evaluate())),
-            (2, "not finished")
+            (2, "not finished, 1 of 2 cases ran")
         );
     }
 

@@ -92,7 +92,9 @@ fn beside(dir: &TestFolder, line: &str) -> String {
 fn violation_of_the_test_run() {
     let dir = folder_with("forgets-if-sealed");
     let ended = expect(&dir, 1, &format!("{HUNT} --budget=0s"), "finding 1 after");
-    assert!(ended.stdout.contains("--world=sealed"), "{}", ended.stdout);
+    let scenario = ended.stdout.lines().find_map(|line| line.split_once(" --scenario "));
+    let scenario = text(&dir.path().join(scenario.expect("it can be repeated").1));
+    assert!(scenario.contains("world = \"sealed\""), "{scenario}");
     assert!(!ended.stderr.contains("all runs are real"), "{}", ended.stderr);
 }
 

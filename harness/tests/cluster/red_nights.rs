@@ -56,7 +56,7 @@ fn many_failures_keep_little() {
     let mut merge = dir.command(&["merge", "shard"]);
     merge.env("BREAKWATER_FETCH_COMMAND", "cp -a results fetched");
     merge.env("BREAKWATER_FETCHED_RESULTS", "fetched").env("CI_JOB_URL", "https://ci.example/7");
-    merge.env_remove("GITHUB_RUN_ID");
+    merge.env("BREAKWATER_COMMAND", env!("CARGO_BIN_EXE_harness")).env_remove("GITHUB_RUN_ID");
     dir.start_command(merge).wait().assert_code(1);
     assert_eq!(find(&path("results"), "n1/data").len(), 3);
     let summary = text(&find(&path("results"), "summary.md")[0]);

@@ -78,7 +78,15 @@ fn jobs_do_not_change(scenario: &str, command: &str, code: i32) {
         let lines = ended.stdout.lines().map(|line| line.split(" moments in ").next());
         (lines.flatten().collect::<Vec<_>>().join("\n"), ended.stderr, kept(&run, words[0]))
     });
-    assert_eq!(one, three);
+    if command == "crash-points" {
+        // Runs that are under way at the first failure count too, so more jobs may try further points.
+        let title =
+            |stdout: &str| stdout.lines().find(|it| it.starts_with("  1. ")).map(str::to_owned);
+        assert_eq!(title(&one.0), title(&three.0));
+        assert!(three.1.starts_with(&one.1) && one.2.iter().all(|run| three.2.contains(run)));
+    } else {
+        assert_eq!(one, three);
+    }
     dir.assert_nothing_runs();
 }
 
