@@ -1,4 +1,5 @@
 //! The plan of a run without `--interval`: short faults in quick succession, most of them of the leader.
+//! A long run also has one long outage, and one election with two candidates.
 //!
 //! Its times are the least times. The run lengthens each fault until the system has reacted, and each pause
 //! until it has recovered, so the last faults of the plan never get a turn.
@@ -35,6 +36,23 @@ const LEADER_CUT_OFF: &str = "leader, both";
 /// The time that is set aside for a round, when kinds are packed so that each gets a turn.
 const ROUND: Duration = Duration::from_secs(5);
 
+/// Shorter runs have no room for a long outage and a contested election beside their short faults.
+const LONG_RUN: Duration = Duration::from_secs(30);
+/// The one long outage of a run lasts for this share of the run, up to the maximum. The node then falls far
+/// behind, and the operations that wait for it time out.
+const OUTAGE_SHARE: f64 = 0.125;
+const OUTAGE_MAX: Duration = Duration::from_secs(20);
+/// The rounds, counted from 0, with the long outage and the contested election. They come early, because the
+/// last rounds of a plan get no turn.
+const OUTAGE_ROUND: usize = 2;
+const CONTEST_ROUND: usize = 5;
+/// In a contested election, all nodes are first cut off from each other for longer than usual election
+/// timeouts. A bridge then keeps two sides apart, and the node in the middle hears the candidates of both.
+const LEADERLESS: Duration = Duration::from_millis(2_200);
+const CONTEST: Duration = Duration::from_millis(2_000);
+/// The time between the starts of those two partitions, in which the first one is probed.
+const CONTEST_HEAD_START: Duration = Duration::from_millis(200);
+
 /// The time without faults at the end of a run of this length.
 pub fn lead_out(time_limit: Duration) -> Duration {
     LEAD_OUT.min(time_limit / 5)
@@ -55,26 +73,35 @@ pub fn paced(options: &PlanOptions) -> Vec<PlannedFault> {
     // The first round measures a failover.
     let mut aims = vec![true];
     let mut was_aimed = false;
+    let is_long_run = options.time_limit >= LONG_RUN;
     for round in 0.. {
+        if round == CONTEST_ROUND && is_long_run {
+            start = drawing.contested_election(start + EPISODE_GAP, end).unwrap_or(start);
+        }
+        let is_outage = round == OUTAGE_ROUND && is_long_run;
         if aims.is_empty() {
             aims = AIMS.to_vec();
             aims.shuffle(&mut drawing.rng);
         }
         let kinds = drawing.kinds_of_round(&mut drawn, rounds.saturating_sub(round).max(1));
-        let is_aimed = aims.pop() == Some(true) && !aimed[kinds[0]].variants.is_empty();
+        let is_aimed =
+            (aims.pop() == Some(true) || is_outage) && !aimed[kinds[0]].variants.is_empty();
         let mut faults = Vec::new();
         for (position, &kind) in kinds.iter().enumerate() {
             let decks = if is_aimed && position == 0 { &mut aimed } else { &mut drawing.decks };
             faults.push((decks[kind].kind, decks[kind].draw(&mut drawing.rng)));
         }
-        if round == 0 && is_aimed {
-            // The first wait is the longest, so its fault must be one that any system notices.
+        if (round == 0 || is_outage) && is_aimed {
+            // These rounds take the longest, so their fault must be one that any system notices.
             let two_way = aimed[kinds[0]].variants.iter().find(|it| it.variant() == LEADER_CUT_OFF);
             faults[0].1 = two_way.unwrap_or(&faults[0].1).clone();
         }
-        let is_short = is_aimed && kinds.len() == 1;
+        let is_short = is_aimed && kinds.len() == 1 && !is_outage;
         let seconds = if is_short { LEADER_SECONDS } else { OTHER_SECONDS };
-        let length = Duration::from_secs_f64(drawing.rng.random_range(seconds));
+        let length = match is_outage {
+            true => options.time_limit.mul_f64(OUTAGE_SHARE).min(OUTAGE_MAX),
+            false => Duration::from_secs_f64(drawing.rng.random_range(seconds)),
+        };
         if round > 0 {
             let may_follow = is_short && !options.keep_quorum;
             start += match may_follow && (!was_aimed || drawing.rng.random_bool(TWICE_SHARE)) {
@@ -136,6 +163,25 @@ impl Drawing<'_> {
         kinds
     }
 
+    /// Adds the two overlapping partitions of a contested election from `start` on, and returns their end.
+    /// `None` if the run may not have such partitions, or they would last beyond `end`.
+    fn contested_election(&mut self, start: Duration, end: Duration) -> Option<Duration> {
+        let options = self.options;
+        let may_overlap = options.at_once_max > 1 && options.program != Program::Single;
+        let kind = *options.kinds.iter().find(|kind| may_overlap && ***kind == PARTITION)?;
+        // With --keep-quorum, the kind has no variant `shattered`.
+        let variants = (kind.variants)(shape(options));
+        let variant = |name: &str| variants.iter().find(|it| it.variant() == name).cloned();
+        let (bridge, shattered) = (variant("bridge, both")?, variant("shattered, both")?);
+        let leaderless = start + CONTEST_HEAD_START..start + CONTEST_HEAD_START + LEADERLESS;
+        let stop = Some(leaderless.end + CONTEST).filter(|stop| *stop <= end)?;
+        for (fault, Range { start, end: stop }) in [(bridge, start..stop), (shattered, leaderless)]
+        {
+            self.faults.push(PlannedFault { start, stop, kind, fault, seed: self.rng.random() });
+        }
+        Some(stop)
+    }
+
     /// Sometimes a staged variant of the kind, if it has one that fits into this time.
     fn staged(&mut self, kind: &FaultKind, room: Duration) -> Option<Arc<dyn Fault>> {
         let mut variants = (kind.variants)(shape(self.options));
@@ -171,7 +217,12 @@ mod tests {
             let plan = paced(&options(&[&PARTITION], 60, seed));
             let with = |word| plan.iter().filter(|it| it.fault.variant().contains(word)).count();
             assert!(2 * with("leader") > plan.len() && with("leader, incoming") > 0, "seed {seed}");
-            assert!(plan.windows(2).all(|pair| pair[0].stop < pair[1].start));
+            let overlaps = plan.windows(2).filter(|pair| pair[0].stop >= pair[1].start);
+            let overlaps = Vec::from_iter(overlaps.flatten().map(|it| it.fault.variant()));
+            assert_eq!(overlaps, ["bridge, both", "shattered, both"]);
+            let is_long = |it: &&PlannedFault| it.stop - it.start > Duration::from_secs(7);
+            let long = Vec::from_iter(plan.iter().filter(is_long).map(|it| it.fault.variant()));
+            assert_eq!(long, [LEADER_CUT_OFF]);
             assert_eq!(plan[0].fault.variant(), LEADER_CUT_OFF);
         }
         let plan = paced(&options(&[&PARTITION], 600, 1));
