@@ -144,6 +144,17 @@ pub fn texts_until(folder: &Path, node: NodeId, time: u64) -> Vec<String> {
     lines.filter_map(|line| Some(parse(&line.text, "", 0, Some(0))?.text)).collect()
 }
 
+/// A function that gives the time at which the line at an offset of `node`'s log arrived, in ns since the run
+/// began. Lines from before the run get the time 0, and lines after the last arrival get no time.
+#[doc(hidden)]
+pub fn arrival_times(folder: &Path, node: NodeId) -> impl Fn(u64) -> Option<u64> + use<> {
+    let own = Vec::from_iter(arrivals(folder).into_iter().filter(|arrival| arrival.node == node));
+    move |offset| match own.partition_point(|arrival| arrival.length <= offset) {
+        0 if !own.is_empty() => Some(0),
+        position => own.get(position).map(|arrival| arrival.time),
+    }
+}
+
 /// Counts the lines in the logs of a run.
 pub(crate) fn counts(folder: &Path) -> LogCounts {
     let mut counts = LogCounts::default();

@@ -45,6 +45,11 @@ pub(crate) const START: &str = "start";
 pub(crate) const STARVED: &str = "starved";
 pub(crate) const TERMS: &str = "terms";
 
+/// The [`Signature::check`] of a violated rule of `[logs.agree]`. [`Signature::name`] is the rule's name.
+pub(crate) const AGREEMENT: &str = "agree";
+/// The check of such a rule is named by this prefix and the rule's name.
+pub(crate) const AGREEMENT_PREFIX: &str = "agree ";
+
 /// The name of the check that makes a run inconclusive if the harness itself failed or left no results.
 pub(crate) const HARNESS: &str = "harness";
 /// The check name under which a run is inconclusive if it exited with a usage error (254).
@@ -79,7 +84,8 @@ pub(crate) const VANISHED_WRITE: &str = "vanished-write";
 /// `crash` does not.
 pub(crate) fn is_history_check(check: &str) -> bool {
     // A custom checker may have any name, so the other checks are the ones to list.
-    const NON_HISTORY_CHECKS: [&str; 17] = [
+    const NON_HISTORY_CHECKS: [&str; 18] = [
+        AGREEMENT,
         CLUSTER,
         STARVED,
         ENDS,
@@ -98,7 +104,7 @@ pub(crate) fn is_history_check(check: &str) -> bool {
         "leaders",
         "upgrade",
     ];
-    !NON_HISTORY_CHECKS.contains(&check) && !is_limit(check)
+    !NON_HISTORY_CHECKS.contains(&check) && !is_limit(check) && !check.starts_with(AGREEMENT_PREFIX)
 }
 
 /// Whether the check named `check` compares a metric with a threshold given by `--limit`.

@@ -8,8 +8,8 @@ use record::FaultRecord;
 use report::words;
 
 use crate::failure::{
-    ASSERTIONS, COMMANDS, CRASH, Failure, IMPOSSIBLE_RESULT, RECOVERY, REPLICAS, SPIN, START,
-    TERMS, is_limit,
+    AGREEMENT, ASSERTIONS, COMMANDS, CRASH, Failure, IMPOSSIBLE_RESULT, RECOVERY, REPLICAS, SPIN,
+    START, TERMS, is_limit,
 };
 
 /// Maximum number of characters that a title quotes from a message of the system under test.
@@ -126,6 +126,7 @@ pub(crate) fn of(failure: &Failure, faults: &[FaultRecord]) -> String {
         (RECOVERY, _) => format!("No recovery{}", node("of")),
         (REPLICAS, _) => "Replicas differ".to_owned(),
         (TERMS, _) => "Two leaders of one term".to_owned(),
+        (AGREEMENT, _) => "Nodes disagree".to_owned(),
         (ASSERTIONS, _) => "Failed assertion".to_owned(),
         (COMMANDS, _) => "Failed test command".to_owned(),
         (SPIN, _) => format!("Endless loop{}", node("on")),

@@ -5,7 +5,8 @@ use std::path::Path;
 
 use crate::acceptance::Accepted;
 use crate::failure::{
-    CRASH, Failure, RECOVERY, REPLICA_BEHIND, REPLICAS, STALE_READ, Signature, WENT_BACK,
+    AGREEMENT, CRASH, Failure, RECOVERY, REPLICA_BEHIND, REPLICAS, STALE_READ, Signature, TERMS,
+    WENT_BACK,
 };
 use crate::run::detection;
 use crate::run::detection::evidence;
@@ -75,6 +76,7 @@ fn rank(signature: &Signature) -> usize {
         _ if signature.is_wrong_data() => usize::from(signature.is_whole_check()),
         CRASH => 4 + usize::from(signature.ended.is_some()),
         RECOVERY => 6,
+        AGREEMENT => 8,
         _ => 7,
     };
     2 + cause.unwrap_or(CAUSAL_ORDER.len() + later)
@@ -145,6 +147,13 @@ impl FailureGroup {
                 self.signatures().iter().any(|own| own.ended == other.ended)
             }
             RECOVERY => lead.check == RECOVERY,
+            // Broken consensus shows in the logs, in the status and in the history of the same run.
+            AGREEMENT => {
+                [AGREEMENT, TERMS].contains(&lead.check.as_str())
+                    || lead.is_wrong_data()
+                        && !lead.is_stale_read()
+                        && !lead.has_anomaly(&[WENT_BACK])
+            }
             _ if lead.has_anomaly(&[WENT_BACK]) || other.has_anomaly(&[WENT_BACK]) => {
                 lead.anomaly == other.anomaly
             }

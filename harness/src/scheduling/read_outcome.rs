@@ -15,8 +15,8 @@ use crate::executor::pool::ChildRun;
 use crate::executor::run_record::relative;
 use crate::explain::kept_test::KeptTest;
 use crate::failure::{
-    ASSERTIONS, COMMANDS, Evidence, Failure, FaultEffects, HARNESS, RECOVERY, START, Signature,
-    TERMS, USAGE, is_limit, title,
+    AGREEMENT, ASSERTIONS, COMMANDS, Evidence, Failure, FaultEffects, HARNESS, RECOVERY, START,
+    Signature, TERMS, USAGE, is_limit, title,
 };
 use crate::grouping::group_failures;
 use crate::outcome::assertions::AssertionCounts;
@@ -198,6 +198,7 @@ fn guarantee(folder: &Path, check: &str) -> &'static str {
         ASSERTIONS => "The assertions inside the nodes and the client programs hold.",
         RECOVERY => "After the last fault, every node serves clients again and catches up.",
         START => "The cluster starts with every setting that its description offers.",
+        AGREEMENT => "All nodes, across their restarts, log the same value for a key.",
         TERMS => "A term has at most one leader.",
         _ if is_limit(check) => "The system serves within its limits.",
         _ => "Nodes keep running, and agree on their state.",

@@ -65,9 +65,9 @@ use workloads::workload::Interface;
 pub use self::background_clients::{BackgroundClients, Findings};
 pub use self::command::ClientFailure;
 pub use self::description::{
-    Adapter, AdapterError, ExternalNodes, FaultCommand, HuntRanges, LogRules, OwnFault,
-    RECORDED_TRANSLATION, VariableHashes, explain_compose_file, run_options_in,
-    translate_compose_file,
+    Adapter, AdapterError, AgreementRule, ExternalNodes, FaultCommand, HuntRanges, LogRules,
+    LoggedFact, OwnFault, RECORDED_TRANSLATION, VariableHashes, explain_compose_file,
+    run_options_in, translate_compose_file,
 };
 pub use self::installed::{NotInstalled, program_in, programs_in_use, use_programs};
 pub use self::other_server::OtherServer;

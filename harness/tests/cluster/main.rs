@@ -12,6 +12,7 @@
 mod common;
 
 mod again;
+mod agreement;
 mod answers;
 mod assertions;
 mod bad_input;
@@ -99,6 +100,7 @@ fn tests() -> Vec<test_runner::Test> {
         published_bugs::tests(),
         nights::tests(),
         red_nights::tests(),
+        agreement::tests(),
         one_finding_per_defect::tests(),
         one_judge::tests(),
         interrupted::tests(),

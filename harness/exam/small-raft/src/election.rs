@@ -66,7 +66,7 @@ impl Raft {
     fn lead_if_elected(&mut self) {
         if self.votes.len() + 1 > self.nodes / 2 {
             self.role = Role::Leader;
-            self.log("became leader");
+            self.log(&format!("became leader at term {}", self.storage.term));
             self.serial = 0;
             self.progress = vec![Progress::new(self.storage.last_index() + 1); self.nodes];
             self.storage.entries.push(Entry { term: self.storage.term, command: [NOOP, 0, 0, 0] });

@@ -66,16 +66,22 @@ impl Raft {
     }
 
     pub fn apply(&mut self) -> Result<()> {
+        let mut lines = Vec::new();
         while self.service.applied < self.committed
             && let Some(entry) = self.storage.entry(self.service.applied + 1)
         {
             self.service.applied += 1;
             let index = self.service.applied;
+            lines.push(format!("applied {index} {:08x}", digest(entry)));
             let outcome = if self.service.machine.apply(entry.command) { "ok" } else { "mismatch" };
             for (caller, at) in self.service.writes.extract_if(.., |(_, at)| at.index == index) {
                 let same = at.term == entry.term || AnswerByIndex.is_made();
                 self.outbox.push(caller.answer(if same { outcome } else { "refused" }));
             }
+        }
+        // One write for the whole batch is cheaper under a system call tracer.
+        if !lines.is_empty() {
+            crate::log(lines.join("\n"));
         }
         let index = self.service.applied;
         if index - self.storage.base() >= self.service.snapshot_entries.max(1)
@@ -118,4 +124,10 @@ impl Raft {
         let covered = self.service.writes.extract_if(.., |(_, at)| at.index <= snapshot.last.index);
         self.outbox.extend(covered.map(|(caller, _)| caller.answer("unknown")));
     }
+}
+
+/// The 32-bit FNV-1a hash of an entry's term and command.
+fn digest(entry: Entry) -> u32 {
+    let bytes = [entry.term].into_iter().chain(entry.command).flat_map(u64::to_le_bytes);
+    bytes.fold(0x811c_9dc5, |sum, byte| (sum ^ u32::from(byte)).wrapping_mul(0x0100_0193))
 }

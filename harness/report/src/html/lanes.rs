@@ -174,6 +174,8 @@ fn draw(lanes: &Lanes<'_>, measures: &Measures) -> Markup {
     let strip = FaultStrip::between(faults, from, to);
     let labels = Labels::of(&strip, |window| time.x(window.end) - time.x(window.start));
     let lanes_top = strip.height();
+    // A disagreement between logs shows lines instead of operations. The lines have no place in the history.
+    let are_log_lines = operations.iter().all(|operation| operation.invoke_index == u64::MAX);
     let lane_of = |process: u64| nodes.keys().position(|&lane| lane == process).unwrap_or(0);
     let top = |operation: &CounterexampleOperation| {
         lanes_top + measures.lane * lane_of(operation.process) as f64
@@ -212,7 +214,9 @@ fn draw(lanes: &Lanes<'_>, measures: &Measures) -> Markup {
             @for (lane, (process, node)) in nodes.iter().enumerate() {
                 @let y = lanes_top + measures.lane * lane as f64;
                 line.grid x1="0" x2=(px(time.width)) y1=(px(y + measures.lane - 1.0)) y2=(px(y + measures.lane - 1.0)) {}
-                @if measures.left > 0.0 {
+                @if let Some(node) = node.filter(|_| are_log_lines) {
+                    text.name x="0" y=(px(y + if measures.left > 0.0 { bar_top + 10.0 } else { 14.0 })) { "log of " (node) }
+                } @else if measures.left > 0.0 {
                     text.name x="0" y=(px(y + bar_top + 10.0)) { (lane_name(*process)) }
                     @if let Some(node) = node { text x="0" y=(px(y + bar_top + 26.0)) { "to " (node) } }
                 } @else {

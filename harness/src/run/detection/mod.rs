@@ -47,8 +47,8 @@ pub(super) use self::wrong_data::loss_behind_stale_reads;
 use super::logs::node_logs;
 use super::phases::test_commands;
 use crate::failure::{
-    ASSERTIONS, COMMANDS, CRASH, Failure, IMPOSSIBLE_RESULT, RECOVERY, START, Signature, TERMS,
-    VANISHED_WRITE, is_history_check, title,
+    AGREEMENT, AGREEMENT_PREFIX, ASSERTIONS, COMMANDS, CRASH, Failure, IMPOSSIBLE_RESULT, RECOVERY,
+    START, Signature, TERMS, VANISHED_WRITE, is_history_check, title,
 };
 use crate::run::phases::terms;
 
@@ -148,6 +148,11 @@ fn list(folder: &Path, results: &Results) -> Vec<Failure> {
 
 /// Splits an invalid `check` into failures: one per kind of anomaly, or one per failed assertion.
 fn of_check(check: &Check, workload: Option<&str>) -> Vec<Failure> {
+    if let Some(rule) = check.name.strip_prefix(AGREEMENT_PREFIX) {
+        let signature = Signature { name: Some(rule.to_owned()), ..Signature::of_check(AGREEMENT) };
+        let failure = Failure::shown_by(signature, check.clone());
+        return vec![Failure { first_sign: failure.span.as_ref().map(|it| it.end), ..failure }];
+    }
     let mut examples = Vec::from_iter(&check.anomalies);
     if examples.iter().any(|anomaly| !level_allows(&check.name, &anomaly.kind)) {
         examples.retain(|anomaly| !level_allows(&check.name, &anomaly.kind));
@@ -170,7 +175,7 @@ fn of_check(check: &Check, workload: Option<&str>) -> Vec<Failure> {
         let mut failure = failure(&alone, workload, Some(kind));
         if check.name == ASSERTIONS {
             failure.signature.name = failure.signature.anomaly.take();
-            failure.check.summary.clone_from(&anomaly.kind);
+            failure.check.summary.clone_from(anomaly.explanation.first().unwrap_or(&anomaly.kind));
         }
         failure
     };

@@ -1,5 +1,6 @@
 //! The nodes of a run: starts and stops them, and knows their addresses, data and logs.
 
+mod agreement_logs;
 mod control;
 mod crashed_children;
 mod ends;
@@ -27,6 +28,7 @@ use systems::{
 };
 use tokio::runtime::Handle;
 
+pub(crate) use self::agreement_logs::Timeline;
 pub use self::control::ClusterControl;
 pub(crate) use self::services::{REPORT_INTERVAL, WAITING};
 use super::first_change::demote_and_promote;
@@ -111,6 +113,8 @@ pub struct Cluster {
     killed: Mutex<BTreeSet<NodeId>>,
     /// Nodes that lost their data, and must join the cluster as new members.
     joining: Mutex<BTreeSet<NodeId>>,
+    /// Each wipe of a node's data, in the order of time.
+    wipes: Mutex<Vec<agreement_logs::Wipe>>,
     disks: Disks,
     programs: NodePrograms,
     /// Nodes that were started with the program of the upgrade.
@@ -167,6 +171,7 @@ impl Cluster {
             started: Mutex::default(),
             killed: Mutex::default(),
             joining: Mutex::default(),
+            wipes: Mutex::default(),
             disks: Disks::none("this cluster has no disks that can fail"),
             programs: NodePrograms::default(),
             upgraded: Mutex::default(),

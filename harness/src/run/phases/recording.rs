@@ -34,7 +34,7 @@ use crate::run::load::runner::{
 };
 use crate::run::load::sources;
 use crate::run::logs::crashes;
-use crate::run::nodes::cluster::{Cluster, ClusterControl};
+use crate::run::nodes::cluster::{Cluster, ClusterControl, Timeline};
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::process::overtime;
 use crate::run::process::progress::ProgressPrinter;
@@ -400,6 +400,10 @@ pub(in crate::run) async fn record(
         Ok(_) if description.log_rules().never_has_errors() => {}
         Ok(quiet) => cluster.allow_errors_outside(&quiet),
         Err(error) => facts.harness_failures.push(format!("record the times of logs: {error}")),
+    }
+    if description.external.is_none() && !spec.earlier_release && !spec.rate_probe {
+        let timeline = Timeline { folder: &run_folder.path(), began, faults: &dispatched.faults };
+        node_checks.extend(cluster.check_agreement(&timeline));
     }
     let mut load = load_record(&dispatcher, options, cluster, &sequence, began);
     load.starved = starved;

@@ -235,6 +235,7 @@ fn try_clusters(
     checklist.capture_stderr(&folder.join("stderr.log"))?;
     let mut findings = Vec::new();
     let mut errors = Vec::new();
+    let mut agreements = Vec::new();
     let last = runs.len() - 1;
     let mut tried = Ok(());
     let mut working = Vec::new();
@@ -274,6 +275,7 @@ fn try_clusters(
         });
         checklist.watch(None);
         errors.extend(trial.logged_errors());
+        agreements.extend(trial.check_agreement());
         findings.extend(trial.finish());
         if tried.is_err() || checklist.is_stopped() {
             break;
@@ -282,6 +284,7 @@ fn try_clusters(
     // After a failure, the logs would only repeat it.
     if tried.is_ok() && description.external.is_none() {
         let _ = checklist.check("logs", || check_logs(&findings, &errors));
+        nodes::list_agreement_rules(checklist, agreements);
 
         for options in working.into_iter().take_while(|_| !stop.requested()) {
             let control = controls::make(options, &chosen, &folder.join(CONTROLS), &stop)?;

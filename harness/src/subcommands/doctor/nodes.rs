@@ -6,7 +6,7 @@ use nemesis::NodeControl;
 use platform::{NodeId, ProcessState};
 use systems::service::Exposure;
 use systems::short_command;
-use workloads::checker::Verdict;
+use workloads::checker::{Check, Verdict};
 use workloads::history::Event;
 
 use super::checklist::{Checklist, Failure, Halted, TAIL_LINES};
@@ -201,6 +201,29 @@ fn run_command(field: &str, argv: &[String]) -> Result<(), Failure> {
     })
 }
 
+/// Adds a line for each agreement rule. `checks` has the rule's result for each cluster that was tried.
+pub(super) fn list_agreement_rules(checklist: &mut Checklist, mut checks: Vec<Check>) {
+    // A violation in any cluster counts, and otherwise a match in any cluster is enough.
+    let rank = |verdict| {
+        [Verdict::Invalid, Verdict::Valid].iter().take_while(|it| **it != verdict).count()
+    };
+    checks.sort_by_key(|check| (check.name.clone(), rank(check.verdict)));
+    checks.dedup_by(|later, first| later.name == first.name);
+    for Check { name, verdict, summary, reason, anomalies, .. } in checks {
+        let lines = anomalies.iter().flat_map(|anomaly| anomaly.explanation.clone());
+        let text = Vec::from_iter([summary].into_iter().chain(lines)).join("\n");
+        // No other part depends on a rule.
+        let _ = checklist.check(&format!("logs.{}", name.replacen(' ', ".", 1)), || match verdict {
+            Verdict::Valid => Ok(text),
+            Verdict::Unknown => Err(Failure::new(text).hint(&reason.unwrap_or_default())),
+            Verdict::Invalid => Err(Failure::new(text).hint(
+                "if the nodes are right, the key needs a further group, such as `(?<key_shard>...)`, or the \
+                 pattern lacks a group `value`",
+            )),
+        });
+    }
+}
+
 /// Judges the present roles as a run does.
 pub(super) fn check_terms(trial: &Trial) -> Result<String, Failure> {
     let judge = || {
@@ -208,7 +231,7 @@ pub(super) fn check_terms(trial: &Trial) -> Result<String, Failure> {
         terms::check(&[sample], Some(true)).ok_or("no node leads")
     };
     match trial.retry(trial.system.start_limit(), judge).map_err(Failure::new)? {
-        check if check.verdict == workloads::checker::Verdict::Valid => Ok(check.summary),
+        check if check.verdict == Verdict::Valid => Ok(check.summary),
         check => Err(Failure::new(check.summary)
             .hint("the status of a leader needs a `term` above 0 that no other leader has")),
     }

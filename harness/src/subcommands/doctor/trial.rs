@@ -22,6 +22,7 @@ use tokio::runtime::Handle;
 use super::checklist::{Checklist, Failure, Halted, TAIL_LINES};
 use super::session;
 use crate::run::logs::crashes::final_lines;
+use crate::run::nodes::cluster::Timeline;
 use crate::run::nodes::cluster::{Cluster, ClusterControl, ClusterError, FOREGROUND_HINT, WAITING};
 use crate::scenario;
 
@@ -379,6 +380,12 @@ impl Trial {
                 })
         };
         self.cluster.nodes().iter().flat_map(of_node).collect()
+    }
+
+    /// The checks of the agreement rules on the logs of this trial, whose lines have no times.
+    pub(super) fn check_agreement(&self) -> Vec<workloads::checker::Check> {
+        let timeline = Timeline { folder: "".as_ref(), began: Instant::now(), faults: &[] };
+        self.cluster.check_agreement(&timeline)
     }
 
     /// Adds the end of a node's log.

@@ -9,6 +9,7 @@
 //! A description that was read has no unknown name in any template. Names and settings are
 //! `'static` like those of the built-in tables, so reading one leaks a few hundred bytes.
 
+mod agreement_rule;
 pub(crate) mod compose;
 pub(crate) mod containers;
 mod field_check;
@@ -45,6 +46,7 @@ use workloads::history::effect::Effects;
 use workloads::registry;
 use workloads::workload::Workload;
 
+pub use self::agreement_rule::{AgreementRule, LoggedFact};
 pub use self::compose::{
     RECORDED_TRANSLATION, VariableHashes, explain_compose_file, translate_compose_file,
 };

@@ -10,6 +10,7 @@ use regex::Regex;
 use serde::de::value::MapAccessDeserializer;
 use serde::{Deserialize, Deserializer, de};
 
+use super::AgreementRule;
 use crate::access::TlsFiles;
 use crate::service::{Condition, RestartPolicy};
 
@@ -339,6 +340,7 @@ pub struct LogRules {
     fatal: Vec<Pattern>,
     expected: Vec<Pattern>,
     errors: Errors,
+    agree: BTreeMap<String, AgreementRule>,
 }
 
 /// The time in which a healthy node may log errors.
@@ -359,6 +361,12 @@ impl LogRules {
     /// Whether this line is never a violation.
     pub fn is_expected(&self, line: &str) -> bool {
         self.expected.iter().any(|pattern| pattern.0.is_match(line))
+    }
+
+    /// The rules of `[logs.agree]`, by their names.
+    #[doc(hidden)]
+    pub fn agreement_rules(&self) -> &BTreeMap<String, AgreementRule> {
+        &self.agree
     }
 
     /// Whether the system keeps the level of errors for defects and failed disks.

@@ -74,6 +74,7 @@ impl NodeControl for ClusterControl {
 
     fn restart_joining(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
         self.cluster.joining.lock().insert(node);
+        self.cluster.note_join(node);
         if let Some(admin) = self.cluster.system.admin() {
             admin.prepare_join(node);
         }
@@ -85,6 +86,7 @@ impl NodeControl for ClusterControl {
             return Err(PlatformError::Unsupported(format!("{node} is running and uses its data")));
         }
         self.excuse_end(node);
+        self.cluster.note_wipe(node);
         let disk = self.cluster.disks.get(node).ok();
         let data = disk.map_or_else(|| self.cluster.data(node), |disk| disk.data());
         if let Some(disk) = disk {

@@ -1,0 +1,298 @@
+//! The checks of an adapter file's `[logs.agree]`: all nodes, across their restarts, must log the same value
+//! for a key. For example, only one node may log `became leader at term 7`.
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::fs::File;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
+
+use platform::{NodeId, output};
+use report::log_lines::{self, Line};
+use report::words;
+use systems::{AgreementRule, LoggedFact};
+use workloads::checker::{Anomaly, Check, CounterexampleOperation, Verdict};
+use workloads::history::EventKind;
+
+use crate::failure::AGREEMENT_PREFIX;
+
+/// Maximum number of keys in memory, about 100 MB. The logs are read several times if they have more keys.
+const KEYS_MAX: usize = 800_000;
+/// Maximum length of a quoted log line, in characters.
+const LINE_MAX: usize = 400;
+/// Maximum length of a key or value in a sentence, in characters.
+const PART_MAX: usize = 60;
+
+/// The log of one node, with what the run knows about its parts.
+pub(crate) struct NodeLog {
+    pub(crate) node: NodeId,
+    pub(crate) path: PathBuf,
+    /// The offsets at which the node's processes began to log, in ascending order.
+    pub(crate) process_starts: Vec<u64>,
+    /// The time of the line at an offset, in ns since the run began.
+    pub(crate) time_at: Box<dyn Fn(u64) -> u64>,
+    /// The offset of each wipe, and the time at which the node was a member again. In between, the node may
+    /// have started a cluster of its own, whose terms and indexes begin anew.
+    pub(crate) wipes: Vec<(u64, Option<u64>)>,
+}
+
+/// A line that states a fact. Only the two lines of a violation are read again for their text.
+#[derive(Clone, Copy)]
+struct Statement {
+    value_hash: u64,
+    /// The position of the line's log in the list of logs.
+    log: usize,
+    offset: u64,
+    time: u64,
+}
+
+/// What the logs say under one rule.
+#[derive(Default)]
+struct Scan {
+    lines: u64,
+    keys: u64,
+    /// The contradiction that was complete first, with the earlier line first.
+    conflict: Option<[Statement; 2]>,
+}
+
+/// The check for the rule `name`. Its verdict is unknown if no line matches, because a pattern with a typo
+/// would otherwise pass forever.
+pub(crate) fn check(name: &str, rule: &AgreementRule, logs: &[NodeLog]) -> Check {
+    let name = format!("{AGREEMENT_PREFIX}{name}");
+    match scan(rule, logs, KEYS_MAX) {
+        Scan { conflict: Some(conflict), .. } => violation(&name, rule, logs, conflict),
+        Scan { lines: 0, .. } => Check {
+            reason: Some(format!(
+                "no log line matches `{}`; correct the pattern, or let the nodes log such lines",
+                rule.pattern()
+            )),
+            ..Check::new(&name, Verdict::Unknown, "the rule has checked nothing".to_owned())
+        },
+        Scan { lines, keys, .. } => {
+            let [lines, keys] = [words::counted(lines, "log line"), words::counted(keys, "key")];
+            Check::new(&name, Verdict::Valid, format!("no contradiction in {lines} about {keys}"))
+        }
+    }
+}
+
+/// Compares all statements with at most `keys_max` keys in memory. If there are more, the keys are split by
+/// their hashes, and each part is compared on its own.
+fn scan(rule: &AgreementRule, logs: &[NodeLog], keys_max: usize) -> Scan {
+    let mut total = Scan::default();
+    let mut parts = Vec::new();
+    parts.push(0..u128::MAX);
+    while let Some(hashes) = parts.pop() {
+        match scan_part(rule, logs, &hashes, keys_max) {
+            Some(Scan { lines, keys, conflict }) => {
+                total.lines += lines;
+                total.keys += keys;
+                conflict.into_iter().for_each(|conflict| total.add_conflict(conflict));
+            }
+            None => {
+                let middle = hashes.start.midpoint(hashes.end);
+                parts.extend([hashes.start..middle, middle..hashes.end]);
+            }
+        }
+    }
+    total
+}
+
+/// Compares the statements whose keys have these `hashes`. `None` if there are more than `keys_max` keys.
+fn scan_part(
+    rule: &AgreementRule,
+    logs: &[NodeLog],
+    hashes: &Range<u128>,
+    keys_max: usize,
+) -> Option<Scan> {
+    let mut scan = Scan::default();
+    let mut first_by_key: HashMap<u128, Statement> = HashMap::new();
+    for (position, log) in logs.iter().enumerate() {
+        for Line { offset, text, .. } in log.whole_lines() {
+            let Some(LoggedFact { key, value }) = rule.fact(&text) else { continue };
+            // A collision of two keys would be a false failure, so their hashes have 128 bits.
+            let key_hash = u128::from(hash((0, &key))) << 64 | u128::from(hash((1, &key)));
+            let time = (log.time_at)(offset);
+            if !hashes.contains(&key_hash) || log.is_outside_of_cluster(offset, time) {
+                continue;
+            }
+            scan.lines += 1;
+            let value_hash = if value.is_empty() { hash(log.node) } else { hash(value) };
+            let new = Statement { value_hash, log: position, offset, time };
+            match first_by_key.entry(key_hash) {
+                Entry::Vacant(entry) => drop(entry.insert(new)),
+                Entry::Occupied(mut entry) => {
+                    let old = *entry.get();
+                    let pair = if new.time < old.time { [new, old] } else { [old, new] };
+                    entry.insert(pair[0]);
+                    if old.value_hash != new.value_hash {
+                        scan.add_conflict(pair);
+                    }
+                }
+            }
+            (first_by_key.len() <= keys_max).then_some(())?;
+        }
+    }
+    Some(Scan { keys: first_by_key.len() as u64, ..scan })
+}
+
+fn hash(value: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
+}
+
+impl Scan {
+    fn add_conflict(&mut self, new: [Statement; 2]) {
+        if self.conflict.is_none_or(|[_, second]| new[1].time < second.time) {
+            self.conflict = Some(new);
+        }
+    }
+}
+
+impl NodeLog {
+    /// The lines without those that a kill or the end of the run has cut short. The rest of `applied 812 9f3a`
+    /// may be `applied 81`, which would state a wrong fact.
+    fn whole_lines(&self) -> impl Iterator<Item = Line> {
+        let file = File::open(&self.path).ok();
+        let length = file.as_ref().and_then(|it| it.metadata().ok()).map_or(0, |it| it.len());
+        let is_line_start = move |offset: u64| {
+            let mut before = [0];
+            let read = file.as_ref().zip(offset.checked_sub(1));
+            read.is_none_or(|(file, at)| {
+                file.read_exact_at(&mut before, at).is_ok() && before == *b"\n"
+            })
+        };
+        let cuts = self.process_starts.iter().copied().chain([length]);
+        let cuts = Vec::from_iter(cuts.filter(|offset| !is_line_start(*offset)));
+        let mut lines =
+            log_lines::all(&self.path).take_while(move |it| it.offset < length).peekable();
+        std::iter::from_fn(move || {
+            let line = lines.next()?;
+            let end = lines.peek().map_or(length, |next| next.offset);
+            let is_cut = cuts.iter().any(|cut| (line.offset + 1..=end).contains(cut));
+            Some((!is_cut).then_some(line))
+        })
+        .flatten()
+    }
+
+    fn is_outside_of_cluster(&self, offset: u64, time: u64) -> bool {
+        let latest_wipe = self.wipes.iter().rfind(|(wiped_at, _)| *wiped_at <= offset);
+        latest_wipe.is_some_and(|(_, rejoined)| rejoined.is_none_or(|rejoined| time < rejoined))
+    }
+}
+
+/// The invalid check for two lines that contradict each other. The lines take the place of operations in
+/// its anomaly, so that reports draw them on the timeline of the faults.
+fn violation(
+    name: &str,
+    rule: &AgreementRule,
+    logs: &[NodeLog],
+    conflict: [Statement; 2],
+) -> Check {
+    let (mut key, mut claims, mut explanation) = (String::new(), Vec::new(), Vec::new());
+    let mut operations = Vec::new();
+    for (label, Statement { log, offset, time, .. }) in ["A", "B"].into_iter().zip(conflict) {
+        let NodeLog { node, path, .. } = &logs[log];
+        let line = log_lines::since(path, offset).next().map(|it| it.text).unwrap_or_default();
+        let fact = rule.fact(&line).unwrap_or(LoggedFact { key: Vec::new(), value: Vec::new() });
+        let text = |parts: &[&str]| output::one_line(&words::shorten(&parts.join(" "), PART_MAX));
+        key = text(&fact.key);
+        let claim = match fact.value.is_empty() {
+            true => format!("claimed {key}"),
+            false => format!("logged {} for {key}", text(&fact.value)),
+        };
+        let moment = words::moment(time);
+        claims.push(format!("{node} {claim} at {moment}"));
+        let line = output::one_line(&words::shorten(line.trim(), LINE_MAX));
+        explanation.push(format!("{label}: at {moment}, {node} logged: {line}"));
+        operations.push(CounterexampleOperation {
+            label: label.to_owned(),
+            process: node.0.into(),
+            node: Some(node.to_string()),
+            f: "log".to_owned(),
+            text: claim,
+            outcome: EventKind::Ok,
+            // A log line has no place in the history.
+            invoke_index: u64::MAX,
+            invoke_time: time,
+            complete_time: Some(time),
+        });
+    }
+    let anomaly = Anomaly {
+        kind: "disagreement".to_owned(),
+        key: None,
+        operations,
+        edges: Vec::new(),
+        wrong: Vec::new(),
+        explanation,
+    };
+    let summary = format!("the logs disagree about {key}: {}", claims.join(", and "));
+    Check { anomalies: vec![anomaly], ..Check::new(name, Verdict::Invalid, summary) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LEADER: &str = r"leader at (?<key>\d+)";
+    const APPLIED: &str = r"applied (?<key>\d+) (?<value>\w+)";
+
+    /// Logs in which the time of a line is its offset. A `|` marks a restart.
+    fn logs(folder: &tempfile::TempDir, texts: &[&str]) -> Vec<NodeLog> {
+        let log = |(number, text): (u16, &&str)| {
+            let path = folder.path().join(number.to_string());
+            std::fs::write(&path, text.replace('|', "")).unwrap();
+            let process_starts = Vec::from_iter(text.find('|').map(|it| it as u64));
+            let time_at = Box::new(|offset| offset);
+            NodeLog { node: NodeId(number), path, process_starts, time_at, wipes: Vec::new() }
+        };
+        (1..).zip(texts).map(log).collect()
+    }
+
+    fn rule(pattern: &str) -> AgreementRule {
+        pattern.to_owned().try_into().unwrap()
+    }
+
+    #[test]
+    fn nodes_must_agree_with_each_other_and_with_their_earlier_processes() {
+        use Verdict::{Invalid, Unknown, Valid};
+        let folder = tempfile::tempdir().unwrap();
+        for (pattern, texts, verdict) in [
+            (LEADER, ["leader at 1\n|leader at 1\n", "leader at 2\n"], Valid),
+            (LEADER, ["leader at 1\nleader at 2\n", "leader at 2\n"], Invalid),
+            (LEADER, ["other\n", ""], Unknown),
+            (APPLIED, ["applied 1 a\r\n", "applied 1 a\napplied 2 b\n"], Valid),
+            (APPLIED, ["applied 1 a\n|applied 1 b\n", ""], Invalid),
+            (APPLIED, ["applied 1 abc\n", "applied 1 a|started\napplied 1 ab"], Valid),
+            (APPLIED, ["applied 1 abc\n", "applied 1 a|started\napplied 1 ab\n"], Invalid),
+        ] {
+            let check = check("rule", &rule(pattern), &logs(&folder, &texts));
+            assert_eq!(check.verdict, verdict, "{texts:?}: {}", check.summary);
+        }
+    }
+
+    #[test]
+    fn a_wiped_node_counts_again_once_it_has_rejoined() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut logs = logs(&folder, &["leader at 1\n", "leader at 2\n|leader at 1\n"]);
+        let verdicts = [None, Some(20), Some(12)].map(|rejoined| {
+            logs[1].wipes = vec![(12, rejoined)];
+            check("rule", &rule(LEADER), &logs).verdict
+        });
+        assert_eq!(verdicts, [Verdict::Valid, Verdict::Valid, Verdict::Invalid]);
+    }
+
+    #[test]
+    fn little_memory_gives_the_same_first_conflict() {
+        let folder = tempfile::tempdir().unwrap();
+        let right = String::from_iter((100..400).map(|index| format!("applied {index} a\n")));
+        let wrong = right.replace("170 a", "170 b").replace("350 a", "350 b");
+        let logs = logs(&folder, &[&right, &wrong]);
+        for keys_max in [7, 1_000] {
+            let Scan { lines, keys, conflict } = scan(&rule(APPLIED), &logs, keys_max);
+            assert_eq!((lines, keys, conflict.unwrap()[1].offset), (600, 300, 70 * 14));
+        }
+    }
+}
