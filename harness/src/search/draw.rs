@@ -215,7 +215,15 @@ impl<'a> Draw<'a> {
             length_max: self.length_max,
             upgrades: plan.common.upgrade_to.is_some(),
         };
-        let chain = chain::draw(&mut trial, &outline, rng);
+        let mut chain = chain::draw(&mut trial, &outline, rng);
+        let techniques = [
+            (Technique::Workloads, combined::parts(&trial.spec.workload).count() > 1),
+            (Technique::Windows, !chain.attempts.is_empty()),
+            (Technique::FiveNodes, chain.is_storm && space.nodes(&trial.spec) > 3),
+        ];
+        chain
+            .techniques
+            .extend(techniques.iter().filter_map(|(it, is_used)| is_used.then_some(*it)));
         if !space.names("recovery-limit") {
             trial.spec.recovery_limit = self.recovery_limit(&trial.spec);
             trial.spec.election_limit =

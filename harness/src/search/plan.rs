@@ -17,7 +17,9 @@ use crate::run::{RunSpec, World};
 const SHORT_RUN: Duration = Duration::from_secs(14);
 
 /// A part of the search that a benchmark can leave out, to see what it adds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum, Serialize, Deserialize,
+)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Technique {
     /// Several workloads in a run, with a random load
@@ -40,6 +42,12 @@ pub(crate) enum Technique {
     FiveNodes,
     /// In storms: two candidates of one term
     Contests,
+    /// In storms: crashes at the renaming of a file
+    Renames,
+    /// In storms: one partition after the other
+    Splits,
+    /// In storms: pauses or crashes of several nodes at once
+    Groups,
 }
 
 /// The options that all runs have. They replace drawn ones.

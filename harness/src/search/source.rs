@@ -116,17 +116,9 @@ impl RunSource for Hunt<'_> {
         if let Some(started) = self.search.ended(&ended.job.name) {
             #[cfg(all(debug_assertions, feature = "planted-bugs"))]
             if let Some(folder) = ended.run.folder.as_ref().filter(|_| ended.run.results.is_some())
-                && self.state.bug.as_deref().is_some_and(super::benchmark::is_observing)
+                && self.budget.cpu.is_some()
             {
-                let has_failed = !ended.evidence.failures.is_empty();
-                super::benchmark::record(
-                    self.folder,
-                    folder,
-                    &started.trial,
-                    ended.record.seed,
-                    self.cpu(),
-                    has_failed,
-                )?;
+                super::benchmark::record(self.folder, folder, &started, ended, self.cpu())?;
             }
             self.learn_generated(&started, ended, feedback);
         } else {

@@ -13,6 +13,7 @@ mod observations;
 mod searches;
 mod small_raft;
 mod table;
+mod techniques;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -22,13 +23,14 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use clap::{Args, ValueEnum};
 use parking_lot::Mutex;
-use planted_bugs::benchmark::{BUGS, OBSERVE, padded, unpadded};
+use planted_bugs::benchmark::{BUGS, OBSERVE, padded};
 use platform::output;
 use report::exit_code::{Exit, Tally};
 
 use self::observations::Observation;
 pub(super) use self::observations::record;
 use self::searches::Wanted;
+use self::techniques::Attempt;
 use crate::executor::child_runs::ChildRuns;
 
 use crate::executor::jobs::{EndedJob, Job, JobLimits, execute};
@@ -144,15 +146,13 @@ pub(crate) fn benchmark(spec: &BenchmarkSpec) -> anyhow::Result<Tally> {
         .collect();
     let mut tally = repeat(spec, &mut measurements)?;
     output::result(&table::render(&searches, &measurements));
+    let whole = measurements.iter().filter(|it| it.search.variant == Variant::Whole);
+    let attempts = whole.map(|it| Attempt::new(it.bug, &it.search.runs, it.found_after));
+    output::result(&techniques::render(&Vec::from_iter(attempts)));
     // A search that fails without a bug, or has no runs, measures nothing.
     let is_useless = |search: &&Searched| search.runs.iter().all(|run| run.has_failed);
     tally.add_gaps(searches.iter().filter(is_useless).count());
     Ok(tally)
-}
-
-/// Whether this value of `--bug` makes the bugs say where they would act.
-pub(super) fn is_observing(bug: &str) -> bool {
-    unpadded(bug) == OBSERVE
 }
 
 fn search_all(spec: &BenchmarkSpec) -> anyhow::Result<Vec<Searched>> {

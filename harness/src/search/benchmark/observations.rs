@@ -1,4 +1,5 @@
-//! `observed-bugs.jsonl`: the runs of a search, each with the planted bugs that would have acted in it.
+//! `observed-bugs.jsonl`: the runs of a benchmark's search, each with its techniques and with the
+//! planted bugs that would have acted in it.
 
 use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
@@ -7,22 +8,27 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context;
-use planted_bugs::benchmark::WOULD_ACT;
+use planted_bugs::benchmark::{OBSERVE, WOULD_ACT, unpadded};
 use serde::{Deserialize, Serialize};
 
+use crate::executor::jobs::EndedJob;
 use crate::outcome::GeneratedCase;
+use crate::search::plan::Technique;
+use crate::search::strategy::Started;
 
 const FILE: &str = "observed-bugs.jsonl";
 
-/// A run of a search with `--bug observe`.
-#[derive(Debug, Serialize, Deserialize)]
+/// A run of a search with `--cpu-budget`.
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Observation {
     pub(super) trial: GeneratedCase,
     pub(super) seed: u64,
     /// The CPU time of the search at its end.
     pub(super) cpu_seconds: f64,
-    /// Whether it has a violation although all bugs are off.
     pub(super) has_failed: bool,
+    #[serde(default)]
+    pub(super) techniques: BTreeSet<Technique>,
+    /// Empty unless the search has `--bug observe`.
     pub(super) bugs: BTreeSet<String>,
 }
 
@@ -30,21 +36,28 @@ pub(super) struct Observation {
 pub(in crate::search) fn record(
     search: &Path,
     run: &Path,
-    trial: &GeneratedCase,
-    seed: u64,
+    started: &Started,
+    ended: &EndedJob,
     cpu: Duration,
-    has_failed: bool,
 ) -> anyhow::Result<()> {
     let mut bugs = BTreeSet::new();
-    for node in std::fs::read_dir(run.join("nodes"))? {
+    let is_observing = ended.job.spec.bug.as_deref().is_some_and(|bug| unpadded(bug) == OBSERVE);
+    for node in std::fs::read_dir(run.join("nodes")).into_iter().flatten().filter(|_| is_observing)
+    {
         let Ok(log) = File::open(node?.path().join("log")) else { continue };
         for line in BufReader::new(log).split(b'\n') {
             let line = String::from_utf8_lossy(&line?).into_owned();
             bugs.extend(line.split_once(WOULD_ACT).map(|(_, bug)| bug.trim().to_owned()));
         }
     }
-    let trial = trial.clone();
-    let observation = Observation { trial, seed, cpu_seconds: cpu.as_secs_f64(), has_failed, bugs };
+    let observation = Observation {
+        trial: started.trial.clone(),
+        seed: ended.record.seed,
+        cpu_seconds: cpu.as_secs_f64(),
+        has_failed: !ended.evidence.failures.is_empty(),
+        techniques: started.chain.techniques.clone(),
+        bugs,
+    };
     let mut file = OpenOptions::new().create(true).append(true).open(search.join(FILE))?;
     Ok(writeln!(file, "{}", serde_json::to_string(&observation)?)?)
 }

@@ -9,8 +9,9 @@ use platform::output;
 use report::exit_code::Tally;
 use serde::Deserialize;
 
-use super::BenchmarkSpec;
 use super::searches::{self, Wanted};
+use super::techniques::{self, Attempt};
+use super::{BenchmarkSpec, Variant, observations};
 use crate::executor::pool::cores;
 use crate::search::archive::StoredSearch;
 use crate::usage::{BadUsage, unknown};
@@ -71,6 +72,15 @@ pub(super) fn measure(folder: &Path, spec: &BenchmarkSpec) -> anyhow::Result<Tal
         format!("{found} of {}", names.len())
     });
     output::result(&(text + "\nCPU seconds until the mistake was found. -: not found.\n"));
+    let runs = searches.iter().map(|it| observations::read(&it.night.path));
+    let runs = runs.collect::<anyhow::Result<Vec<_>>>()?;
+    let is_whole = |position: &usize| columns[position % columns.len()].0 == Variant::Whole;
+    let attempts = (0..runs.len()).filter(is_whole).map(|position| {
+        let failed = runs[position].iter().find(|run| run.has_failed);
+        let mistake = &names[position / columns.len()];
+        Attempt::new(mistake, &runs[position], failed.map(|run| run.cpu_seconds))
+    });
+    output::result(&techniques::render(&Vec::from_iter(attempts)));
     Ok(Tally::done())
 }
 

@@ -52,19 +52,13 @@ fn time(measurement: &Measurement<'_>) -> String {
 mod tests {
     use super::super::Observation;
     use super::*;
-    use crate::outcome::GeneratedCase;
 
     #[test]
     fn a_bug_counts_if_most_seeds_find_it_and_a_run_that_fails_without_it_is_no_candidate() {
         let search = |seed, has_failed| {
             let bugs = ["lost".to_owned()].into();
-            let run = Observation {
-                trial: GeneratedCase::default(),
-                seed,
-                cpu_seconds: 7.0,
-                has_failed,
-                bugs,
-            };
+            let run =
+                Observation { seed, cpu_seconds: 7.0, has_failed, bugs, ..Default::default() };
             Searched { variant: Variant::Whole, seed, runs: vec![run] }
         };
         let searches = [search(1, false), search(2, false), search(3, true)];

@@ -118,6 +118,8 @@ pub(super) struct Chain {
     pub(super) has_outage: bool,
     pub(super) has_catch_up: bool,
     pub(super) is_storm: bool,
+    /// The techniques that the run uses. The benchmark compares runs with and without each.
+    pub(super) techniques: BTreeSet<Technique>,
     /// The kind of [`Purpose::OneKind`].
     pub(super) only_kind: Option<&'static str>,
     /// The state of the survey after it, if it is a part of that.
@@ -301,6 +303,7 @@ pub(super) fn draw(
             continue;
         }
         chain.has_catch_up |= episode.is_catch_up;
+        chain.techniques.extend(episode.techniques);
         chain.attempts.extend(episode.attempts);
         steps.extend(episode.steps);
         end = at + episode.length;

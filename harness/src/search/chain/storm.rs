@@ -61,35 +61,37 @@ pub(super) fn draw(
     rng: &mut ChaCha8Rng,
 ) -> Option<Episode> {
     let has = |technique| !without.contains(&technique);
-    let mut all = vec![of_leader(cluster, rng)?];
     let further = [
-        (0.5, of_new_leader(cluster, rng).filter(|_| has(Technique::NewLeaders))),
-        (0.4, restarts(cluster, rng).filter(|_| has(Technique::Restarts))),
-        (0.5, has(Technique::Holds).then(|| holds(cluster))),
-        (0.5, at_renames(cluster, rng).filter(|_| has(Technique::Restarts))),
-        (0.4, Some(splits(cluster, rng))),
-        (0.3, of_several(cluster, rng)),
+        (Technique::NewLeaders, 0.5, of_new_leader(cluster, rng)),
+        (Technique::Restarts, 0.4, restarts(cluster, rng)),
+        (Technique::Holds, 0.5, Some(holds(cluster))),
+        (Technique::Renames, 0.5, at_renames(cluster, rng)),
+        (Technique::Splits, 0.4, Some(splits(cluster, rng))),
+        (Technique::Groups, 0.3, of_several(cluster, rng)),
     ];
-    all.extend(
-        further.into_iter().filter_map(|(chance, it)| it.filter(|_| rng.random_bool(chance))),
-    );
+    let mut all = vec![(Technique::Storms, of_leader(cluster, rng)?)];
+    all.extend(further.into_iter().filter_map(|(technique, chance, series)| {
+        Some((technique, series.filter(|_| rng.random_bool(chance))?))
+    }));
 
     // Crashes would clear what the candidates of a minority have gathered.
     if cluster.shape.nodes > 3 && cluster.has("partition") && rng.random() {
-        all = vec![splits(cluster, rng)];
+        all = vec![(Technique::Splits, splits(cluster, rng))];
     }
     let contests =
         contests(cluster, rng).filter(|_| rng.random_ratio(1, 3) && has(Technique::Contests));
     if contests.is_some() {
-        all = Vec::from_iter(
-            restarts(cluster, rng).filter(|_| has(Technique::Restarts) && rng.random()),
-        );
+        let restarts = restarts(cluster, rng).filter(|_| rng.random());
+        all = Vec::from_iter(restarts.map(|series| (Technique::Restarts, series)));
     }
-    let mut episode = Episode { is_storm: true, ..Episode::default() };
+    all.retain(|(technique, _)| has(*technique));
+    let mut episode = Episode { techniques: [Technique::Storms].into(), ..Episode::default() };
+    episode.techniques.extend(contests.is_some().then_some(Technique::Contests));
     contests.iter().flatten().for_each(|step| {
         episode.add(step.clone(), Duration::ZERO);
     });
-    for series in all {
+    for (technique, series) in all {
+        episode.techniques.insert(technique);
         let mut at = 0.1 + rng.random_range(0.0..series.period.start);
         while at < LENGTH {
             if let Some(step) = series.step(time(at, cluster), cluster, rng) {
@@ -101,6 +103,7 @@ pub(super) fn draw(
     // Slow links give a second candidate time to ask for its votes.
     let latency = *if contests.is_some() { LATENCIES.last() } else { LATENCIES.choose(rng) }?;
     if latency > 0.0 && has(Technique::Latency) {
+        episode.techniques.insert(Technique::Latency);
         let variant = format!("all, {}ms", time(latency, cluster).as_millis());
         episode.add(step(Duration::ZERO, episode.length, "delay", &variant), Duration::ZERO);
     }
