@@ -216,7 +216,7 @@ fn found(results: &Results) -> String {
             let reason = check.reason.as_deref().unwrap_or(&check.summary);
             let start = match results.exit() {
                 Exit::NotRecovered => "The check",
-                _ => "The run proves nothing, because the check",
+                _ => "The run is inconclusive, because the check",
             };
             format!("{start} `{}` is unknown: {reason}", check.name)
         }
@@ -263,7 +263,7 @@ fn setting(run: &RunInfo, facts: &RunFacts, results: &Results, figures: &Figures
         format!(
             "{} of {}",
             words::share(row.served, row.due),
-            words::counted(row.due, "due operation")
+            words::counted(row.due, "scheduled operation")
         )
     });
     let installed = results
@@ -359,7 +359,7 @@ mod tests {
         assert_eq!((results.verdict, results.exit_code), (Verdict::Valid, exit_code::VALID));
         assert_eq!(
             results.summary,
-            "All checks passed: the register is linearizable. 5 nodes served 96.0 % of 100 due \
+            "All checks passed: the register is linearizable. 5 nodes served 96.0 % of 100 scheduled \
             operations in 10 s with 1 partition fault. Recovered 10 ms after the last heal (limit 10 s); \
             since then 40 read succeeded, on n1."
         );

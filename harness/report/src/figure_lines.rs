@@ -1,117 +1,110 @@
-//! The lines about figures in the summary of a run.
+//! The lines about availability and latency in the terminal summary of a run.
 
 use record::output::one_line;
 
-use crate::figures::{
-    FaultFigures, Figures, Operations, Outage, Percentile, Percentiles, Phase, Row, Scope,
-};
-use crate::numbers::Recovery;
+use crate::figures::{Figures, Operations, Percentile, Phase, Row, Scope};
+use crate::latency::LatencyHistogram;
+use crate::numbers::{Recovery, RecoveryOutcome};
 use crate::{shown, words};
+
+/// Number of bounds between the bars of the histogram.
+const BOUNDS: usize = 4;
+/// Length of a bar that stands for all operations of its column, in characters.
+const BAR: usize = 20;
 
 /// Passes the name and the text of each line to `line`.
 pub(crate) fn write(figures: &Figures, recovery: &Recovery, line: &mut impl FnMut(&str, String)) {
-    if let Some(asked) = figures.asked {
-        line("asked", asked.to_string());
-    }
-    if let Some(text) = failover(figures) {
-        line("failover", text);
-    }
-    if let Some(all) = figures.at_majority(Operations::All) {
-        line(
-            "majority",
-            format!("available: {}", shares(|operations| figures.at_majority(operations))),
-        );
-        let under_fault = figures.row(&Scope { phase: Phase::UnderFault, ..all.scope.clone() });
-        [all].into_iter().chain(under_fault).for_each(|row| line("", latency(row)));
-    }
-    line("recovery", shown::line(&recovery.summary));
-    if figures.faults.len() > 1
-        && let Some(text) = longest(figures, |fault| fault.recovery, |_| String::new())
-    {
-        line("", text);
-    }
     line("available", availability(figures));
-    let phases = match figures.faults.as_slice() {
-        [] => vec![Phase::All],
-        _ => vec![Phase::All, Phase::Quiet, Phase::UnderFault, Phase::Recovery],
-    };
-    let rows = phases.into_iter().filter_map(|it| figures.row(&Scope::new(it, Operations::All)));
-    for (position, row) in rows.enumerate() {
-        line(if position == 0 { "latency" } else { "" }, latency(row));
+    if let Some(text) = recovery_text(figures, recovery) {
+        line("recovery", text);
+    }
+    if let Some(whole) = figures.row(&Scope::default()) {
+        line("latency", latency(whole));
+        histogram(figures, whole).into_iter().for_each(|text| line("", text));
     }
     figures.notes.iter().for_each(|note| line("note", one_line(note)));
 }
 
-fn failover(figures: &Figures) -> Option<String> {
-    let remark = |fault: &FaultFigures| match fault.ended_by_heal {
-        true => "; only the heal ended the outage".to_owned(),
-        false => leader_change(fault),
-    };
-    let has_no_majority = figures.faults.iter().map(|fault| fault.has_no_majority).min();
-    longest(figures, |fault| fault.failover, remark).or_else(|| {
-        (has_no_majority == Some(true)).then(|| "none: no fault left a healthy majority".to_owned())
-    })
-}
-
-/// `reads 99.1 %, writes 71.0 %`
-fn shares<'a>(row: impl Fn(Operations) -> Option<&'a Row>) -> String {
-    let rows = [Operations::Reads, Operations::Writes].into_iter().filter_map(row);
-    let share =
-        |row: &Row| format!("{} {}", row.scope.operations, words::share(row.served, row.due));
-    Vec::from_iter(rows.map(share)).join(", ")
-}
-
-/// `reads 99.1 %, writes 71.0 %; longest time without a successful write: 2.1 s`
+/// `99.1 % of reads and 71.0 % of writes succeeded; longest write outage 2.1 s`
 fn availability(figures: &Figures) -> String {
-    let shares = shares(|operations| figures.row(&Scope::new(Phase::All, operations)));
-    if shares.is_empty() {
-        return "no operation was due".to_owned();
-    }
-    let outage = figures.write_outage.map_or_else(String::new, |outage| {
-        format!("; longest time without a successful write: {outage}")
-    });
-    let all = if figures.at_majority(Operations::All).is_some() { "to all clients: " } else { "" };
-    format!("{all}{shares}{outage}")
-}
-
-/// `during faults: p50 3 ms, p90 not served (served operations: p50 2 ms, p90 9 ms)`
-fn latency(row: &Row) -> String {
-    let phase = &row.scope.phase;
-    let Some(due) = percentiles(&row.latency) else {
-        return format!("{phase}: too few operations ({})", row.due);
+    let share = |operations| {
+        let row = figures.row(&Scope::new(Phase::All, operations))?;
+        Some(format!("{} of {}", words::share(row.served, row.due), row.scope.operations))
     };
-    match percentiles(&row.served_latency).filter(|_| row.served < row.due) {
-        Some(served) => format!("{phase}: {due} (served operations: {served})"),
-        None => format!("{phase}: {due}"),
+    let shares =
+        Vec::from_iter([Operations::Reads, Operations::Writes].into_iter().filter_map(share));
+    if shares.is_empty() {
+        return "no operation was scheduled".to_owned();
     }
+    let outage = figures.write_outage.map(|outage| format!("; longest write outage {outage}"));
+    format!("{} succeeded{}", words::list(&shares), outage.unwrap_or_default())
 }
 
-fn percentiles(values: &Percentiles) -> Option<String> {
-    let text = |percentile| Some(format!("{percentile} {}", values.get(percentile)?));
-    let shown = [Percentile::P50, Percentile::P90, Percentile::P99];
-    let texts = Vec::from_iter(shown.into_iter().filter_map(text));
-    (!texts.is_empty()).then(|| texts.join(", "))
+/// None for a run that had no fault to recover from, and that served to its end.
+fn recovery_text(figures: &Figures, recovery: &Recovery) -> Option<String> {
+    let failover = figures.longest_failover().map(|outage| format!("; longest failover {outage}"));
+    let text = match (recovery.outcome, figures.longest_recovery()) {
+        (RecoveryOutcome::Recovered, Some(longest)) => {
+            format!("longest recovery after a heal {longest}")
+        }
+        (RecoveryOutcome::Recovered | RecoveryOutcome::NotMeasured, None)
+            if figures.faults.is_empty() =>
+        {
+            return None;
+        }
+        _ => shown::line(&recovery.summary),
+    };
+    Some(text + &failover.unwrap_or_default())
 }
 
-/// Names the fault with the greatest value of a figure, and ends with a remark about that fault.
-fn longest(
-    figures: &Figures,
-    figure: fn(&FaultFigures) -> Option<Outage>,
-    remark: fn(&FaultFigures) -> String,
-) -> Option<String> {
-    let fault = figures.faults.iter().max_by_key(|fault| figure(fault).map(|it| it.time))?;
-    Some(one_line(&format!(
-        "{}{} after `{}` at {}{}",
-        if figures.faults.len() > 1 { "longest: " } else { "" },
-        figure(fault)?,
-        fault.description,
-        words::moment(fault.start),
-        remark(fault)
-    )))
+/// `p50 3 ms, p99 9 ms, max 2 s for successful operations; 4.0 % failed or timed out`
+fn latency(row: &Row) -> String {
+    if row.served == 0 {
+        return "no operation succeeded".to_owned();
+    }
+    let text = |it: Percentile| Some(format!("{it} {}", row.served_latency.get(it)?));
+    let shown = [Percentile::P50, Percentile::P99, Percentile::MAX];
+    format!(
+        "{} for successful operations; {} failed or timed out",
+        Vec::from_iter(shown.into_iter().filter_map(text)).join(", "),
+        words::share(row.due - row.served, row.due)
+    )
 }
 
-fn leader_change(fault: &FaultFigures) -> String {
-    fault.leader_change.map_or_else(String::new, |change| {
-        format!("; the leader changed from {} to {}", change.from, change.to)
-    })
+/// A column of bars for the time without faults, and another for the time with faults. The bars are
+/// ASCII, because CI logs may lack other characters and colours.
+fn histogram(figures: &Figures, whole: &Row) -> Vec<String> {
+    let decoded = |row: &Row| LatencyHistogram::decode(row.histogram.as_deref()?).ok();
+    let Some(bounds) = decoded(whole).as_ref().and_then(bounds) else { return Vec::new() };
+    let time = |position: usize| words::duration(bounds[position]);
+    let mut lines = vec![String::new(), format!("under {}", time(0))];
+    lines.extend((1..BOUNDS).map(|it| format!("{} to {}", time(it - 1), time(it))));
+    lines.extend([format!("{} or more", time(BOUNDS - 1)), "failed".to_owned()]);
+    lines.iter_mut().for_each(|line| *line = format!("{line:<17}"));
+
+    for phase in [Phase::Quiet, Phase::UnderFault] {
+        let Some(row) = figures.row(&Scope::new(phase, Operations::All)) else { continue };
+        let mut counts = [0; BOUNDS + 2];
+        for (latency, count) in decoded(row).iter().flat_map(LatencyHistogram::counts) {
+            counts[bounds.partition_point(|bound| *bound <= latency)] += count;
+        }
+        counts[BOUNDS + 1] = row.due - row.served;
+        lines[0] += &format!("{:<width$}", row.scope.phase.label(), width = BAR + 9);
+        for (line, count) in lines[1..].iter_mut().zip(counts) {
+            // Rounding up keeps a single outlier visible.
+            let bar = "#".repeat((count * BAR as u64).div_ceil(row.due.max(1)) as usize);
+            *line += &format!("{:>6} {bar:<BAR$}  ", words::share(count, row.due));
+        }
+    }
+    lines.iter().map(|line| line.trim_end().to_owned()).collect()
+}
+
+/// Round bounds (1, 3, 10, 30 and so on) that spread the operations from p10 to p99 over the bars.
+/// None if no operation succeeded.
+fn bounds(all: &LatencyHistogram) -> Option<[u64; BOUNDS]> {
+    let round = |step: usize| 10_u64.pow(step as u32 / 2) * [1, 3][step % 2];
+    let step_above = |latency: u64| (0..).find(|step| round(*step) > latency);
+    let (first, last) = (step_above(all.quantile(0.1)?)?, step_above(all.quantile(0.99)?)?);
+    let stride = if last - first > BOUNDS { 2 } else { 1 };
+    Some(std::array::from_fn(|position| round(first + position * stride)))
 }

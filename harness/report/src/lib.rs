@@ -20,6 +20,7 @@ mod background;
 pub mod combined;
 #[doc(hidden)]
 pub mod commands;
+mod conclusion;
 pub mod coverage;
 pub mod disk_losses;
 #[doc(hidden)]

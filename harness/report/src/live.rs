@@ -3,13 +3,16 @@
 use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
 
+use record::output::one_line;
 use workloads::checker::Verdict;
 
 use crate::terminal::{Colour, verdict_word};
 use crate::words;
 
-/// Interval of the lines if the output is not a terminal.
-const PLAIN_INTERVAL: Duration = Duration::from_secs(5);
+/// Maximum time between two lines if the output is not a terminal. CI systems end silent jobs.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// Maximum length of the description of a fault in a plain line, in characters.
+const FAULT_MAX: usize = 90;
 
 /// Returns to the start of a terminal's line, and clears it.
 pub const CLEAR: &str = "\r\x1b[2K";
@@ -44,7 +47,7 @@ pub struct LiveNumbers {
 pub enum LiveMode {
     /// Rewrites one line of a terminal.
     Rewrite(Colour),
-    /// Plain lines: one every five seconds, and one when the active faults change.
+    /// Plain lines: one for each fault, and one with the numbers after 30 seconds without a line.
     Lines,
 }
 
@@ -53,6 +56,8 @@ pub enum LiveMode {
 pub struct LiveLine {
     mode: LiveMode,
     shown: Option<LiveNumbers>,
+    /// The time of the last plain line.
+    written: Duration,
 }
 
 impl LiveMode {
@@ -69,7 +74,7 @@ impl LiveMode {
 impl LiveLine {
     /// A live line that has not been shown yet.
     pub fn new(mode: LiveMode) -> LiveLine {
-        LiveLine { mode, shown: None }
+        LiveLine { mode, shown: None, written: Duration::ZERO }
     }
 
     /// Shows the numbers if it is time to. May be called at any rate.
@@ -79,15 +84,19 @@ impl LiveLine {
                 out.write_all(rewritten(&line(numbers, colour)).as_bytes())?;
             }
             LiveMode::Lines => {
-                let due = self.shown.as_ref().is_none_or(|shown| {
-                    numbers.elapsed >= shown.elapsed + PLAIN_INTERVAL
-                        || numbers.faults != shown.faults
-                        || numbers.verdict != shown.verdict
-                });
-                if !due {
-                    return Ok(());
+                let earlier = self.shown.as_ref();
+                let is_new = |fault: &&String| earlier.is_none_or(|it| !it.faults.contains(fault));
+                for fault in numbers.faults.iter().filter(is_new) {
+                    let fault = words::shorten(&one_line(fault), FAULT_MAX);
+                    writeln!(out, "{:5.1} s  {fault}", numbers.elapsed.as_secs_f64())?;
+                    self.written = numbers.elapsed;
                 }
-                writeln!(out, "{}", line(numbers, Colour::Never))?;
+                if numbers.elapsed >= self.written + SILENCE_MAX
+                    || earlier.is_some_and(|earlier| earlier.verdict != numbers.verdict)
+                {
+                    writeln!(out, "{}", line(numbers, Colour::Never))?;
+                    self.written = numbers.elapsed;
+                }
             }
         }
         self.shown = Some(numbers.clone());
@@ -104,7 +113,7 @@ impl LiveLine {
     }
 }
 
-/// `12 s of 60 s | 1,204 ops/s | served: p50 1.2 ms, p99 8.4 ms | fault: partition | valid so far`
+/// `12 s of 60 s | 1,204 ops/s | p50 1.2 ms, p99 8.4 ms | fault: partition | valid so far`
 fn line(numbers: &LiveNumbers, colour: Colour) -> String {
     let nanoseconds = |duration: Duration| duration.as_nanos() as u64;
     let time = match numbers.time_limit {
@@ -113,26 +122,23 @@ fn line(numbers: &LiveNumbers, colour: Colour) -> String {
     };
     let latency = match (numbers.p50, numbers.p99) {
         (Some(p50), Some(p99)) => format!(
-            "served: p50 {}, p99 {}",
+            "p50 {}, p99 {}",
             words::duration(nanoseconds(p50)),
             words::duration(nanoseconds(p99))
         ),
-        (Some(p50), None) => format!("served: p50 {}", words::duration(nanoseconds(p50))),
-        _ if numbers.ops_per_second > 0.0 => "little served lately".to_owned(),
-        _ => "nothing served lately".to_owned(),
+        (Some(p50), None) => format!("p50 {}", words::duration(nanoseconds(p50))),
+        _ if numbers.ops_per_second > 0.0 => "few operations succeed".to_owned(),
+        _ => "no operation succeeds".to_owned(),
     };
     let fault = match numbers.faults.as_slice() {
         [] => "no fault".to_owned(),
         faults => format!("fault: {}", faults.join(", ")),
     };
-    let verdict = match numbers.verdict {
-        None => "not judged yet".to_owned(),
-        Some(verdict) => {
-            format!("{} so far", colour.verdict(verdict, &verdict_word(verdict).to_lowercase()))
-        }
-    };
+    let verdict = numbers.verdict.map_or_else(String::new, |verdict| {
+        format!(" | {} so far", colour.verdict(verdict, &verdict_word(verdict).to_lowercase()))
+    });
     format!(
-        "{time} | {} ops/s | {latency} | {fault} | {verdict}",
+        "{time} | {} ops/s | {latency} | {fault}{verdict}",
         words::count(numbers.ops_per_second.max(0.0).round() as u64)
     )
 }
@@ -155,17 +161,17 @@ mod tests {
     }
 
     #[test]
-    fn plain_lines_come_every_five_seconds_and_when_the_fault_changes() {
+    fn a_log_gets_one_line_for_each_fault_and_is_never_silent_for_long() {
         let mut out = Vec::new();
         let mut live = LiveLine::new(LiveMode::Lines);
-        for second in 0..12 {
-            let faults: &[&str] = if second >= 7 { &["pause n3"] } else { &[] };
+        for second in 0..45 {
+            let faults: &[&str] = if matches!(second, 7..9 | 11) { &["pause n3"] } else { &[] };
             live.update(&mut out, &numbers(second, faults)).unwrap();
         }
         expect![[r#"
-            0 s of 60 s | 1,204 ops/s | served: p50 1.2 ms, p99 8.4 ms | no fault | not judged yet
-            5 s of 60 s | 1,204 ops/s | served: p50 1.2 ms, p99 8.4 ms | no fault | not judged yet
-            7 s of 60 s | 1,204 ops/s | served: p50 1.2 ms, p99 8.4 ms | fault: pause n3 | not judged yet
+              7.0 s  pause n3
+             11.0 s  pause n3
+            41 s of 60 s | 1,204 ops/s | p50 1.2 ms, p99 8.4 ms | no fault
         "#]]
         .assert_eq(&String::from_utf8(out).unwrap());
     }

@@ -1,5 +1,7 @@
-//! The final summary of a run on a terminal: always the same few lines in the same order.
+//! The final summary of a run on a terminal. The summary answers four questions in a fixed order: was
+//! the history correct, what was done to the cluster, how available was it, and how fast was it.
 
+use std::collections::BTreeSet;
 use std::io::IsTerminal;
 use std::path::Path;
 
@@ -12,9 +14,9 @@ use crate::assertions::Assertions;
 use crate::exit_code::Exit;
 use crate::figures::{Figures, Recording};
 use crate::latency::LatencyPercentiles;
-use crate::numbers::{FunctionCounts, LatencyScope, RecoveryOutcome};
+use crate::numbers::{LatencyScope, RecoveryOutcome};
 use crate::results::{Results, RunFacts, RunInfo};
-use crate::{disk_losses, figure_lines, shown, words};
+use crate::{conclusion, disk_losses, figure_lines, shown, words};
 
 /// Whether escape sequences may be used. Colour only repeats what the words say.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -129,14 +131,14 @@ fn render(
     for failure in &facts.harness_failures {
         line("harness", format!("failed: {}", one_line(failure)));
     }
-    for (position, check) in results.checks.iter().enumerate() {
-        line(if position == 0 { "checks" } else { "" }, check_text(check, colour));
+    line("result", one_line(&conclusion::of_history(results)));
+    for (position, text) in checks_lines(&results.checks, colour).into_iter().enumerate() {
+        line(if position == 0 { "checks" } else { "" }, text);
     }
     if let Some(warning) = warning {
         line("warning", one_line(warning));
     }
-    line("operations", operations_text(results));
-    line("faults", faults_text(results));
+    line("faults", one_line(&faults_text(run, results, figures)));
     if let Some(model) = disk_losses::needed_model(results, faults) {
         line("disks", shown::line(&format!("the finding {model}")));
     }
@@ -200,39 +202,38 @@ pub fn check_text(check: &Check, colour: Colour) -> String {
     )
 }
 
-fn operations_text(results: &Results) -> String {
-    let sum = |part: fn(&FunctionCounts) -> u64| results.operations.iter().map(part).sum::<u64>();
-    let shed = match results.facts.shed_starts {
-        0 => String::new(),
-        shed => format!(
-            "; {} scheduled operations dropped by clients that were behind",
-            words::count(shed)
-        ),
-    };
-    format!(
-        "{} ({} ok, {} fail, {} info){shed}",
-        words::count(sum(|counts| counts.invoked)),
-        words::count(sum(|counts| counts.ok)),
-        words::count(sum(|counts| counts.fail)),
-        words::count(sum(|counts| counts.info)),
-    )
+/// A line for each check that did not pass, and then one line with the names of the other checks.
+fn checks_lines(checks: &[Check], colour: Colour) -> Vec<String> {
+    let (passed, others): (Vec<_>, Vec<_>) =
+        checks.iter().partition(|check| check.verdict == Verdict::Valid);
+    let mut lines = Vec::from_iter(others.iter().map(|check| check_text(check, colour)));
+    // Several workloads of a run may have checks of the same name.
+    let mut seen = BTreeSet::new();
+    let names = Vec::from_iter(passed.iter().map(|it| &*it.name).filter(|it| seen.insert(*it)));
+    if !names.is_empty() {
+        let word = colour.verdict(Verdict::Valid, verdict_word(Verdict::Valid));
+        lines.push(format!("{word}    {}", one_line(&names.join(", "))));
+    }
+    lines
 }
 
-fn faults_text(results: &Results) -> String {
-    let of = |outcome| results.fault_count(outcome);
-    let kinds: Vec<String> = results
-        .faults
-        .iter()
-        .filter(|counts| counts.installed > 0)
-        .map(|counts| format!("{} {}", counts.installed, counts.kind))
-        .collect();
-    let kinds = if kinds.len() > 1 { format!(": {}", words::list(&kinds)) } else { String::new() };
-    format!(
-        "{} installed, {} skipped, {} indeterminate{kinds}",
-        of(FaultOutcome::Installed),
-        of(FaultOutcome::Skipped),
-        of(FaultOutcome::Indeterminate),
-    )
+/// `23 partitions on 5 nodes in 60 s; 19 leader changes; 1 fault skipped`
+fn faults_text(run: &RunInfo, results: &Results, figures: Option<&Figures>) -> String {
+    let end = figures.map_or(results.facts.end, |figures| figures.load_end);
+    let mut parts = vec![format!(
+        "{} on {} in {}",
+        conclusion::faults(results),
+        words::counted(run.nodes, "node"),
+        words::duration(end.saturating_sub(results.facts.workload_start))
+    )];
+    parts.extend(figures.and_then(conclusion::changes));
+    for (outcome, text) in
+        [(FaultOutcome::Skipped, "skipped"), (FaultOutcome::Indeterminate, "not confirmed")]
+    {
+        let count = results.fault_count(outcome);
+        parts.extend((count > 0).then(|| format!("{} {text}", words::counted(count, "fault"))));
+    }
+    parts.join("; ")
 }
 
 /// The latency for a caller that has only [`Results`].
@@ -243,11 +244,13 @@ fn latency_text(results: &Results) -> String {
             format!("{name} p50 {}, p99 {}", words::duration(*p50), words::duration(*p99))
         })
     };
-    let parts: Vec<String> =
-        [text("quiet", LatencyScope::Quiet), text("under fault", LatencyScope::UnderFault)]
-            .into_iter()
-            .flatten()
-            .collect();
+    let parts: Vec<String> = [
+        text("without faults", LatencyScope::Quiet),
+        text("during faults", LatencyScope::UnderFault),
+    ]
+    .into_iter()
+    .flatten()
+    .collect();
     if parts.is_empty() {
         "no operation succeeded".to_owned()
     } else {
@@ -287,7 +290,7 @@ pub(crate) fn end_of(operation: &CounterexampleOperation) -> String {
     match (operation.complete_time, operation.outcome) {
         (Some(time), _) => words::moment(time),
         (None, workloads::history::EventKind::Fail) => "its failure".to_owned(),
-        (None, _) => "never surely".to_owned(),
+        (None, _) => "an unknown time".to_owned(),
     }
 }
 

@@ -112,8 +112,8 @@ impl fmt::Display for Asked {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.leader_changes {
             None => f.write_str("no single leader was seen")?,
-            Some(0) => f.write_str("no change of leader")?,
-            Some(count) => write!(f, "{} of leader", words::counted(count, "change"))?,
+            Some(0) => f.write_str("no leader change")?,
+            Some(count) => f.write_str(&words::counted(count, "leader change"))?,
         }
         let (Sent { reads, writes }, place) = match self.deposed_leaders == Sent::default() {
             true => (self.hit_nodes, "a node under a fault"),

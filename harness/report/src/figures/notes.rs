@@ -10,6 +10,8 @@ use crate::words;
 const ERROR_MAX: usize = 80;
 /// The share of their time from which busy clients make about one operation in six wait.
 const CLIENT_LOAD_NOTED: f64 = 0.3;
+/// The share of the operations from which leaving them out can change a p99.
+const LEFT_OUT_NOTED: f64 = 0.01;
 const OVERLOAD: &str = "the load exceeded what the system served to these clients without faults";
 
 impl super::Figures {
@@ -31,14 +33,14 @@ pub(super) fn notes(
     let mut notes = Vec::new();
     if measurement.warm_up > 0 {
         notes.push(format!(
-            "the figures leave out a warm-up of {}",
+            "latency and availability leave out a warm-up of {}",
             words::duration(measurement.warm_up)
         ));
     }
-    if left_out > 0 {
+    if left_out > 0 && left_out as f64 >= LEFT_OUT_NOTED * measurement.operations.len() as f64 {
         notes.push(format!(
-            "the harness could not keep up: it was stalled for {} in all, as on a busy machine, so \
-             the figures leave out {}",
+            "the harness itself was stalled for {} in total, as happens on a busy machine, so \
+             latency and availability leave out {}",
             words::duration(load.stalled(0..u64::MAX)),
             words::counted(left_out, "operation"),
         ));
@@ -58,7 +60,7 @@ pub(super) fn notes(
         load.moves.iter().map(|it| it.end - it.start).max().filter(|it| *it > MOVE_NOTED)
     {
         notes.push(format!(
-            "clients needed up to {} to start at a new leader, which the figures leave out; a client \
+            "clients needed up to {} to start at a new leader, which the metrics leave out; a client \
              program with `concurrent = true` is ready at once",
             words::duration(longest),
         ));
@@ -76,7 +78,7 @@ pub(super) fn notes(
     match load.pacing {
         Pacing::OpenLoop => {}
         Pacing::ClosedLoop => notes.push(
-            "with --rate 0 a waiting client has no further operation due, so latency and \
+            "with --rate 0, a client sends nothing while it waits for an answer, so latency and \
              availability understate an outage"
                 .to_owned(),
         ),
@@ -98,7 +100,7 @@ pub(super) fn notes(
         if dropped_sometime > 0 {
             let dropped = words::counted(dropped_sometime, "dropped operation");
             note += &format!(
-                "; only the figures of all operations in the whole run count its {dropped}"
+                "; only the metrics of all operations in the whole run count its {dropped}"
             );
         }
         notes.push(note);

@@ -106,6 +106,13 @@ impl Scope {
     }
 }
 
+impl Phase {
+    /// The name in summaries and reports. `Display` gives the name in limits and comparisons.
+    pub(crate) fn label(&self) -> String {
+        if *self == Phase::Quiet { "without faults".to_owned() } else { self.to_string() }
+    }
+}
+
 impl fmt::Display for Phase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

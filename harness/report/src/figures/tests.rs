@@ -333,7 +333,9 @@ fn a_stalled_harness_does_not_blame_the_system() {
     assert_eq!(limits.map(|limit| run.limit(limit)), [Invalid, Invalid]);
     run.load.stalls.push(nanoseconds(3_010..3_900));
     assert_eq!(limits.map(|limit| run.limit(limit)), [Valid, Unknown]);
-    assert!(run.measure().figures.notes[0].starts_with("the harness could not keep up"));
+    assert!(run.measure().figures.notes[0].starts_with("the harness itself was stalled"));
+    run.load.stalls = vec![nanoseconds(6_000..6_029)];
+    assert_eq!(run.measure().figures.notes, [""; 0]);
 }
 
 #[test]

@@ -96,7 +96,7 @@ pub(crate) fn section(input: &ReportInput<'_>, marked: &[CounterexampleOperation
                     " " strong { "This view has " (words::count(packed.drawn as u64)) " of " (words::counted(all.len() as u64, "operation")) }
                     @if limit < all.len() { ": the slowest, and those around the " (focus_name) }
                     @if packed.nodes_of_lanes.len() == LANES_MAX { ", in the first " (LANES_MAX) " lanes" }
-                    ". The figures and charts above are made from the whole history."
+                    ". The metrics and charts above are made from the whole history."
                 }
             }
             noscript { p.note { "This view needs JavaScript. " a href="history.jsonl" { "history.jsonl" } " has every operation." } }

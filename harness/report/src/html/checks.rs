@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use maud::{Markup, html};
 use workloads::checker::{Check, Verdict};
 
+use crate::exit_code::Exit;
 use crate::html::evidence::prose;
 use crate::html::page::verdict_class;
 use crate::numbers::{Recovery, RecoveryOutcome};
@@ -57,6 +58,8 @@ pub(super) fn section(results: &Results) -> Markup {
     html! {
         section #checks {
             h2 { "Checks" }
+            // The summary of any other run stands at the top of the page.
+            @if results.exit() == Exit::Valid { p { (prose(&shown::line(&results.summary))) } }
             @for (group, checks) in &groups {
                 @match group {
                     Group::Workload(name) => h3 { "Workload " (name) },
@@ -105,7 +108,7 @@ fn recovery_row(recovery: &Recovery) -> Markup {
             }
             td.reason {
                 (prose(&words::sentence(&recovery.summary))) ". "
-                span.muted { "Recovery is no part of the verdict." }
+                span.muted { "A failed recovery gives exit code 3, and does not change the verdict of the checks." }
             }
         }
     }

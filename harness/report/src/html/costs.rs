@@ -52,7 +52,7 @@ pub(super) fn section(input: &ReportInput<'_>, measurement: &Measurement<'_>) ->
                                 @if cost.is_peak() {
                                     small { "peak of any node" }
                                 } @else if let Some(quiet) = quiet {
-                                    small { "quiet: " (cost.text(quiet)) }
+                                    small { "without faults: " (cost.text(quiet)) }
                                 }
                             }
                         }
@@ -68,7 +68,7 @@ pub(super) fn section(input: &ReportInput<'_>, measurement: &Measurement<'_>) ->
                 }
             }
             p.note {
-                "A cost per operation is the sum of all nodes, divided by the served operations. "
+                "A cost per operation is the sum of all nodes, divided by the number of successful operations. "
                 @if input.run.world == "sealed" { "In a sealed run, tracing adds to the CPU time. " }
                 a href=(resources::FILE) { (resources::FILE) } " has the samples."
             }

@@ -70,7 +70,7 @@ pub(super) fn figures(
     html! {
         div.columns {
             figure #histogram {
-                figcaption { "Histogram of each phase, and its share that was not served" }
+                figcaption { "Latency histogram of each phase, and the share that failed or timed out" }
                 @for size in [Size::Half, Size::Narrow] { (histograms(&all, scale, size, height)) }
             }
             figure #percentiles {
@@ -91,10 +91,10 @@ fn key(distribution: &Distribution<'_>) -> Markup {
                 svg viewBox="0 0 26 6" aria-hidden="true" {
                     path class={ "percentile " (class) } d="M0 3h26" stroke-dasharray=(dashes) {}
                 }
-                (row.scope.phase)
+                (row.scope.phase.label())
             }
         } @else {
-            span.muted { (row.scope.phase) ": too few operations" }
+            span.muted { (row.scope.phase.label()) ": too few operations" }
         }
     }
 }
@@ -114,7 +114,7 @@ fn histograms(all: &[Distribution<'_>], scale: LatencyScale, size: Size, height:
             (histogram(&frame.panel(each * position as f64 + 21.0, each - 21.0), distribution, scale))
         }
     };
-    frame.chart("Histograms of latency; the table below has the figures", body)
+    frame.chart("Histograms of latency; the table below has the numbers", body)
 }
 
 fn histogram(frame: &Frame, distribution: &Distribution<'_>, scale: LatencyScale) -> Markup {
@@ -138,7 +138,7 @@ fn histogram(frame: &Frame, distribution: &Distribution<'_>, scale: LatencyScale
         }
     };
     html! {
-        (frame.heading(&row.scope.phase.to_string()))
+        (frame.heading(&row.scope.phase.label()))
         g class={ "bins " (class) } {
             @for (bin, count) in counts.iter().enumerate() { (bar(frame.across(bin as f64 / bins as f64), *count)) }
         }
@@ -182,9 +182,9 @@ fn curves(all: &[Distribution<'_>], scale: LatencyScale, size: Size, height: f64
         @for nine in 1..=nines { (frame.tick(x(nine.into()), NINES[nine as usize])) }
         @for (position, distribution) in all.iter().enumerate().filter(|(_, it)| it.has_curve()) {
             path class={ "percentile " (distribution.class) } d=(path(distribution, position)) stroke-dasharray=(distribution.dashes) {
-                title { (distribution.row.scope.phase) }
+                title { (distribution.row.scope.phase.label()) }
             }
         }
     };
-    frame.chart("Percentiles of latency; the table below has the figures", body)
+    frame.chart("Percentiles of latency; the table below has the numbers", body)
 }

@@ -15,7 +15,7 @@ const ROW: f64 = 21.0;
 const SHIFT_MAX: f64 = 60.0;
 /// Most rows of full descriptions, and of short labels.
 const DESCRIPTION_ROWS_MAX: usize = 2;
-const LABEL_ROWS_MAX: usize = 4;
+const LABEL_ROWS_MAX: usize = 2;
 
 pub(super) struct FaultLanes<'a> {
     windows: &'a [FaultWindow],

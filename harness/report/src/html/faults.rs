@@ -47,11 +47,12 @@ pub(super) fn section(input: &ReportInput<'_>, figures: &Figures) -> Markup {
     html! {
         section #faults {
             h2 { "Faults" }
+            @if let Some(asked) = figures.asked { p #asked { (words::sentence(&asked.to_string())) "." } }
             (fold::table("stack faults", "faults", head, rows))
             p.note {
-                "Failover is the longest time in which the healthy majority served no write. Recovery \
-                counts from the heal until service is back at its level and stays there. “At least” means that \
-                the heal, the next fault or the end came first. Open a fault to see the evidence that it acted."
+                "Failover is the longest time in which no write succeeded on the healthy majority. Recovery \
+                is the time from the heal until the success rate is back at its level without faults. “At least” \
+                means that the heal, the next fault or the end of the run cut the measurement short. Open a fault to see the evidence that it acted."
             }
         }
     }

@@ -48,8 +48,8 @@ pub(super) fn chart(
                     }
                 }
                 span.load-keys {
-                    span.key.served { "served" } span.key.unserved { "sent, not served" }
-                    @if occurs(None) { span.key.dropped { "dropped unsent" } }
+                    span.key.served { "successful" } span.key.unserved { "failed or timed out" }
+                    @if occurs(None) { span.key.dropped { "never sent" } }
                 }
             }
         }
@@ -130,7 +130,7 @@ impl Chart<'_> {
     }
 }
 
-/// "due", or "sent" if reads and writes lack the dropped operations, as in a run of an earlier release.
+/// "scheduled", or "sent" if reads and writes lack the dropped operations, as in a run of an earlier release.
 fn counted_as(figures: &Figures) -> &'static str {
     let due = |operations: Operations| {
         figures.row(&Scope::new(Phase::All, operations)).map_or(0, |row| row.due)
@@ -138,7 +138,7 @@ fn counted_as(figures: &Figures) -> &'static str {
     if due(Operations::Reads) + due(Operations::Writes) < due(Operations::All) {
         "sent"
     } else {
-        "due"
+        "scheduled"
     }
 }
 
@@ -156,45 +156,41 @@ fn violation_mark(frame: &Frame, span: &Range<u64>) -> Markup {
 
 /// The main figures, and how to read the chart. A figure that the run lacks is left out.
 pub(super) fn main_figures(figures: &Figures) -> Markup {
-    let Some(total) = figures.row(&Scope::default()) else { return html! {} };
-    let whole = figures.at_majority(Operations::All).unwrap_or(total);
-    let is_of_majority = whole.scope != total.scope;
-    let of_whole = |operations| figures.row(&Scope { operations, ..whole.scope.clone() });
+    let Some(whole) = figures.row(&Scope::default()) else { return html! {} };
+    let of_class = |operations| figures.row(&Scope::new(Phase::All, operations));
     html! {
         dl.tiles {
-            @for row in [Operations::Reads, Operations::Writes].into_iter().filter_map(of_whole) {
+            @for row in [Operations::Reads, Operations::Writes].into_iter().filter_map(of_class) {
                 div {
-                    dt { (words::sentence(&row.scope.operations.to_string())) " served" }
-                    dd {
-                        (words::share(row.served, row.due))
-                        small { "of " (words::count(row.due)) " " (if is_of_majority { "at the majority" } else { counted_as(figures) }) }
-                    }
+                    dt { "Successful " (row.scope.operations) }
+                    dd { (words::share(row.served, row.due)) small { "of " (words::count(row.due)) " " (counted_as(figures)) } }
                 }
             }
             @for percentile in [Percentile::P50, Percentile::P99] {
-                @if let Some(latency) = whole.latency.get(percentile) {
+                @if let Some(latency) = whole.served_latency.get(percentile) {
                     div {
                         dt { "Latency " (percentile) }
                         dd {
                             (latency)
-                            @if let Some(served) = whole.served_latency.get(percentile).filter(|_| whole.served < whole.due) {
-                                small { "served only: " (served) }
+                            small {
+                                @if percentile == Percentile::P50 { "of successful operations" }
+                                @else { (words::share(whole.due - whole.served, whole.due)) " failed or timed out" }
                             }
                         }
                     }
                 }
             }
+            (longest("Longest write outage", figures, figures.write_outage, |fault| fault.write_outage))
             (longest("Longest failover", figures, figures.longest_failover(), |fault| fault.failover))
             (longest("Longest recovery", figures, figures.longest_recovery(), |fault| fault.recovery))
         }
         p.note {
-            @if is_of_majority {
-                "These figures are about the service that was possible: they leave out the clients of nodes \
-                that a fault hit, and the times without a healthy majority. Of the operations of all clients, "
-                strong { (words::share(total.served, total.due)) } " were served. "
+            @if let Some(majority) = figures.at_majority(Operations::All) {
+                "A node that a fault has cut off cannot answer its clients. Of the operations that were \
+                sent to a healthy majority, " strong { (words::share(majority.served, majority.due)) } " succeeded. "
             }
-            "Each operation is drawn at the time when it was due; × and + show how long its client \
-            waited in vain. Operations on the same spot share a mark, so no outlier is left out."
+            "The chart shows each operation at its scheduled time. For an operation that failed or timed \
+            out, × and + show how long the client waited."
         }
     }
 }
@@ -208,10 +204,12 @@ fn longest(
 ) -> Markup {
     let fault = figures.faults.iter().find(|fault| figure(fault) == outage);
     html! {
-        @if let Some((outage, fault)) = outage.zip(fault) {
+        @if let Some(outage) = outage {
             div { dt { (name) } dd {
                 @if outage.is_lower_bound() { span.bound { "at least " } }
-                (words::duration(outage.time)) small { (super::faults::link(fault)) }
+                (words::duration(outage.time)) small {
+                    @if let Some(fault) = fault { (super::faults::link(fault)) } @else { "from " (words::moment(outage.start)) }
+                }
             } }
         }
     }

@@ -18,7 +18,7 @@ use crate::html::{
 use crate::numbers::RecoveryOutcome;
 use crate::terminal::headline;
 use crate::trace::Trace;
-use crate::{shown, words};
+use crate::{conclusion, shown, words};
 
 const STYLE: &str = include_str!("run.css");
 const COPY_SCRIPT: &str = include_str!("copy.js");
@@ -75,7 +75,7 @@ pub(crate) fn render_with(
     let can_be_traced = trace.is_none() && !invalid.is_empty() && run.world == "sealed";
     let body = html! {
         main {
-            (hero(input, figures))
+            (hero(input, figures, !violations.is_empty()))
             nav aria-label="Contents" { @for part in &parts { a href={ "#" (part.id) } { (part.name) } } }
             @for (position, part) in parts.iter().enumerate() {
                 (part.body)
@@ -97,7 +97,8 @@ fn first_screen(
     invalid: &[Check],
     violations: &[Violation<'_>],
 ) -> Markup {
-    let main_figures = overview::main_figures(&measurement.figures);
+    let figures = &measurement.figures;
+    let main_figures = html! { (overview::main_figures(figures)) (caveats(input, &figures.notes)) };
     html! {
         section #overview {
             @if let [first, others @ ..] = violations {
@@ -105,6 +106,7 @@ fn first_screen(
                     div { h2 { (first.heading()) } (first.story(Size::Half)) }
                     div { (overview::chart(input, measurement, first.span(), Size::Half)) (main_figures) }
                 }
+                (summary(input))
                 (first.details())
                 (violation::others(invalid, others))
             } @else {
@@ -124,7 +126,11 @@ fn traced_cause(trace: &Trace) -> Markup {
     }
 }
 
-/// What a reader must know before trusting the figures.
+fn summary(input: &ReportInput<'_>) -> Markup {
+    html! { p.summary { (evidence::prose(&shown::line(&input.results.summary))) } }
+}
+
+/// What a reader must know before trusting the metrics.
 fn caveats(input: &ReportInput<'_>, notes: &[String]) -> Markup {
     // Virtual time does not pass while a program computes.
     let is_slowed = input.run.world == "real" && input.run.host["optimised"] == false;
@@ -140,12 +146,9 @@ fn caveats(input: &ReportInput<'_>, notes: &[String]) -> Markup {
     }
 }
 
-fn hero(input: &ReportInput<'_>, figures: &Figures) -> Markup {
+/// `is_explained` says whether a counterexample or an anomaly follows.
+fn hero(input: &ReportInput<'_>, figures: &Figures, is_explained: bool) -> Markup {
     let ReportInput { run, facts, results, .. } = input;
-    let under = match run.faults.iter().filter(|name| *name != "none").collect::<Vec<_>>() {
-        names if names.is_empty() => "no faults".to_owned(),
-        names => names.into_iter().cloned().collect::<Vec<_>>().join(", "),
-    };
     let tone = results.exit().verdict();
     html! {
         header class={ "hero " (verdict_class(tone)) } {
@@ -153,10 +156,11 @@ fn hero(input: &ReportInput<'_>, figures: &Figures) -> Markup {
                 (verdict_mark(tone))
                 h1 {
                     (headline(results))
-                    span.what { (run.workload) " under " (under) }
+                    span.what { (evidence::prose(&shown::line(&conclusion::sentence(results, figures)))) }
                 }
             }
             p.badges {
+                span.badge { (run.system_with_version()) ", " (words::counted(run.nodes, "node")) ", workload " (run.workload) }
                 (checks::badges(results))
                 @match results.recovery.outcome {
                     RecoveryOutcome::Recovered => span.badge.good { "✓ recovered" },
@@ -177,12 +181,10 @@ fn hero(input: &ReportInput<'_>, figures: &Figures) -> Markup {
                 @if facts.interrupted { span.badge { "stopped early" } }
                 @if facts.proved.is_some() { span.badge { "ended by --fail-fast" } }
             }
-            p.summary { (evidence::prose(&shown::line(&results.summary))) }
-            @if let Some(asked) = figures.asked { p #asked { strong { "Asked: " } (asked) "." } }
-            (caveats(input, &figures.notes))
+            @if results.exit() != Exit::Valid && !is_explained { (summary(input)) }
             @if !facts.harness_failures.is_empty() {
                 div.callout {
-                    strong { "The harness itself failed. This says nothing about the store." }
+                    strong { "The harness itself failed. This says nothing about the system under test." }
                     ul { @for failure in &facts.harness_failures { li { (failure) } } }
                 }
             }

@@ -37,8 +37,9 @@ pub(super) fn latency(input: &ReportInput<'_>, measurement: &Measurement<'_>) ->
             h3 #availability { "By phase" }
             (table(figures, "Phase", &rows(&is_total)))
             p.note {
-                "Latency counts from the time when an operation was due. Operations that timed out, \
-                were turned away or were dropped rank behind all others; a correct “no” is served. \
+                "Latency counts from the time for which an operation was scheduled. An operation that timed \
+                out, was rejected or was never sent is “not served”, and ranks as slower than all others. \
+                A correct “no”, as for a compare-and-set that finds another value, is a success. \
                 A dash means too few operations: p99 needs " (Percentile::P99.samples_min()) "."
                 @if let Some(outage) = figures.write_outage {
                     " The longest time without a successful write was " strong { (outage) } ", from "
@@ -75,11 +76,11 @@ fn table(figures: &Figures, heading: &str, rows: &[&Row]) -> Markup {
         tr.groups {
             td colspan="2" {}
             th.first colspan=(1 + classes.len()) { "Availability" }
-            th.first colspan=(Percentile::ALL.len()) { "Latency of all due operations" }
-            th.first colspan=(OF_SERVED.len()) { "Of served operations" }
+            th.first colspan=(Percentile::ALL.len()) { "Latency of all scheduled operations" }
+            th.first colspan=(OF_SERVED.len()) { "Of successful operations" }
         }
         tr {
-            th { (heading) } th { "due" } th.first { "all" }
+            th { (heading) } th { "scheduled" } th.first { "all" }
             @for class in classes { th { (class) } }
             @for percentile in Percentile::ALL.into_iter().chain(OF_SERVED) {
                 th.first[percentile == Percentile::P50] { (percentile) }
@@ -107,14 +108,15 @@ fn table(figures: &Figures, heading: &str, rows: &[&Row]) -> Markup {
 }
 
 fn name(Scope { phase, clients, operations }: &Scope) -> Markup {
+    let label = phase.label();
     html! {
         @match (phase, clients, operations) {
-            (_, ClientGroup::Hit, _) => { (phase) " " span.muted { "hit" } },
-            (_, ClientGroup::Others, _) => { (phase) " " span.muted { "others" } },
-            (_, ClientGroup::Majority, _) => { (phase) " " span.muted { "majority" } },
-            (_, ClientGroup::All, Operations::All) => (phase),
+            (_, ClientGroup::Hit, _) => { (label) " " span.muted { "hit" } },
+            (_, ClientGroup::Others, _) => { (label) " " span.muted { "others" } },
+            (_, ClientGroup::Majority, _) => { (label) " " span.muted { "majority" } },
+            (_, ClientGroup::All, Operations::All) => (label),
             (Phase::All, ClientGroup::All, _) => (operations),
-            (_, ClientGroup::All, _) => { (phase) " " span.muted { (operations) } },
+            (_, ClientGroup::All, _) => { (label) " " span.muted { (operations) } },
         }
     }
 }
@@ -147,7 +149,7 @@ pub(super) fn errors(figures: &Figures) -> Markup {
                 }
             }
             td.time data-label="Operations" {
-                (words::count(error.count)) " " span.muted { "(" (words::share(error.count, whole.due)) " of due)" }
+                (words::count(error.count)) " " span.muted { "(" (words::share(error.count, whole.due)) " of all)" }
             }
         }
     });

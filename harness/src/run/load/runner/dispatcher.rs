@@ -438,6 +438,8 @@ impl Dispatcher {
                         records.iter().for_each(|record| pace.note_fault(record, now));
                     }
                     self.record_faults(records, out)?;
+                    // A short fault would otherwise begin and end between two progress lines.
+                    progress_due = Duration::ZERO;
                 }
                 () = proof_asked => {}
                 () = self.stop.wait(), if may_be_stopped => {}

@@ -1,0 +1,79 @@
+//! The result of a run in one sentence, for the terminal and the report. For example:
+//! `Linearizable: 15,045 operations under 23 partitions and 19 leader changes`.
+
+use workloads::checker::{Check, Verdict};
+
+use crate::exit_code::Exit;
+use crate::figures::Figures;
+use crate::numbers::FaultCounts;
+use crate::results::Results;
+use crate::{combined, words};
+
+const LINEARIZABLE: &str = "linearizable";
+/// Maximum number of kinds of fault that are named. More kinds are only counted.
+const KINDS_MAX: usize = 3;
+
+/// The whole sentence, without a full stop.
+pub(crate) fn sentence(results: &Results, figures: &Figures) -> String {
+    let faults =
+        words::list(&Vec::from_iter([faults(results)].into_iter().chain(changes(figures))));
+    format!("{} under {faults}", of_history(results))
+}
+
+/// What the checks say about the history, such as `Linearizable: 15,045 operations`.
+pub(crate) fn of_history(results: &Results) -> String {
+    let operations: u64 = results.operations.iter().map(|counts| counts.invoked).sum();
+    format!("{}: {}", claim(results), words::counted(operations, "operation"))
+}
+
+fn claim(results: &Results) -> String {
+    let first = |verdict| results.checks.iter().find(|check| check.verdict == verdict);
+    let name = |verdict| first(verdict).map_or("", |check: &Check| &check.name);
+    // In a run with several workloads, the check `linearizable` covers only some of the operations.
+    let is_linearizable = results.checks.first().is_some_and(|check| {
+        let is_of_all = combined::workload_of(check).is_none();
+        check.name == LINEARIZABLE && check.verdict == Verdict::Valid && is_of_all
+    });
+    let passed = if is_linearizable { "Linearizable" } else { "All checks passed" };
+    match (results.verdict, results.exit()) {
+        (Verdict::Invalid, _) => match name(Verdict::Invalid) {
+            LINEARIZABLE => "Not linearizable".to_owned(),
+            name if is_linearizable => format!("Linearizable, but the check `{name}` failed"),
+            name => format!("The check `{name}` failed"),
+        },
+        (Verdict::Valid, Exit::Valid) => passed.to_owned(),
+        (Verdict::Valid, Exit::NotRecovered) => {
+            format!("{passed}, but the cluster did not recover")
+        }
+        (_, Exit::NotRecovered) => "The cluster did not recover".to_owned(),
+        (Verdict::Unknown, Exit::Unknown) => {
+            format!("The check `{}` was inconclusive", name(Verdict::Unknown))
+        }
+        _ => "The harness failed".to_owned(),
+    }
+}
+
+/// The faults that took effect, such as `3 partitions, 1 clock-jump fault`.
+pub(crate) fn faults(results: &Results) -> String {
+    let kinds = Vec::from_iter(results.faults.iter().filter(|counts| counts.installed > 0));
+    let counted = |counts: &&FaultCounts| match counts.kind.as_str() {
+        noun @ ("partition" | "kill" | "pause" | "restart") => {
+            words::counted(counts.installed, noun)
+        }
+        kind => words::counted(counts.installed, &format!("{kind} fault")),
+    };
+    match kinds.len() {
+        0 => "no faults".to_owned(),
+        1..=KINDS_MAX => Vec::from_iter(kinds.iter().map(counted)).join(", "),
+        count => {
+            let all = kinds.iter().map(|counts| counts.installed).sum();
+            format!("{} faults of {count} kinds", words::count(all))
+        }
+    }
+}
+
+/// Such as `19 leader changes`; none if no leader change was seen.
+pub(crate) fn changes(figures: &Figures) -> Option<String> {
+    let count = figures.asked?.leader_changes.filter(|count| *count > 0)?;
+    Some(words::counted(count, "leader change"))
+}
