@@ -218,6 +218,7 @@ impl<'a> Draw<'a> {
         let mut chain = chain::draw(&mut trial, &outline, rng);
         let techniques = [
             (Technique::Workloads, combined::parts(&trial.spec.workload).count() > 1),
+            (Technique::Storms, chain.is_storm),
             (Technique::Windows, !chain.attempts.is_empty()),
             (Technique::FiveNodes, chain.is_storm && space.nodes(&trial.spec) > 3),
         ];

@@ -42,6 +42,8 @@ pub(crate) enum Technique {
     FiveNodes,
     /// In storms: two candidates of one term
     Contests,
+    /// In storms: faults of the current leader
+    Leaders,
     /// In storms: crashes at the renaming of a file
     Renames,
     /// In storms: one partition after the other

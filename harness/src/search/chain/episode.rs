@@ -1,6 +1,5 @@
 //! An episode, and the faults that a cluster can have in one.
 
-use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +16,6 @@ use super::{Attempt, Outline};
 use crate::run::RunSpec;
 use crate::scenario::{self, Setting, Step};
 use crate::search::measured::FAILOVER_MIN;
-use crate::search::plan::Technique;
 use crate::search::sites::Sites;
 use crate::search::switches::Switches;
 
@@ -37,8 +35,7 @@ pub(super) struct Episode {
     pub(super) length: Duration,
     pub(super) attempts: Vec<Attempt>,
     pub(super) is_catch_up: bool,
-    /// The techniques of a storm; empty for other episodes.
-    pub(super) techniques: BTreeSet<Technique>,
+    pub(super) is_storm: bool,
 }
 
 impl Episode {
@@ -80,7 +77,7 @@ impl Episode {
         let is_allowed = |step: &Step| {
             cluster.has(&step.fault)
                 && !is_left_out(step)
-                && (self.techniques.contains(&Technique::Storms) || step.length >= STEP_MIN)
+                && (self.is_storm || step.length >= STEP_MIN)
         };
         self.steps = scenario::possible(self.steps, &setting, is_allowed);
         self.attempts.retain(|attempt| self.steps.contains(&attempt.step));

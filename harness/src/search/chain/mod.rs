@@ -158,6 +158,8 @@ struct Episodes<'a> {
     upgrade: Option<Episode>,
     /// The keys of the sites that have had a window.
     taken: BTreeSet<String>,
+    /// The techniques of the storms; empty for other purposes.
+    techniques: BTreeSet<Technique>,
 }
 
 impl Episodes<'_> {
@@ -179,7 +181,7 @@ impl Episodes<'_> {
                 minority::draw(limit, &mut self.menu, &self.cluster, rng)
             }
             _ if is_sure && self.surveyed.is_empty() => None,
-            (_, Purpose::Storm(without)) => storm::draw(&self.cluster, without, rng),
+            (_, Purpose::Storm(_)) => storm::draw(&self.cluster, &self.techniques, rng),
             _ => self.surveyed.pop().or_else(|| self.window(rng)),
         };
         episode.or_else(|| blind::draw(&mut self.menu, &self.cluster, !is_sure, rng))
@@ -243,6 +245,7 @@ pub(super) fn draw(
         first: None,
         outage: None,
         taken: BTreeSet::new(),
+        techniques: BTreeSet::new(),
     };
     let given_end = space.names("time-limit").then(|| trial.spec.time_limit.saturating_sub(END));
     let latest_end = given_end.unwrap_or(length_max.saturating_sub(END));
@@ -271,6 +274,10 @@ pub(super) fn draw(
             episodes.outage = Some(outage);
             length = length / 2 + outage;
         }
+        Purpose::Storm(without) => {
+            episodes.techniques = storm::techniques(&episodes.cluster, rng);
+            episodes.techniques.retain(|technique| !without.contains(technique));
+        }
         Purpose::Broad if given_end.is_none() && rng.random_ratio(1, 3) => at += CALM,
         _ => {}
     }
@@ -279,6 +286,7 @@ pub(super) fn draw(
     let mut chain = Chain {
         has_outage: episodes.outage.is_some(),
         is_storm: matches!(purpose, Purpose::Storm(_)),
+        techniques: episodes.techniques.clone(),
         only_kind: if let Purpose::OneKind(kind) = purpose { Some(kind) } else { None },
         ..Chain::default()
     };
@@ -303,7 +311,6 @@ pub(super) fn draw(
             continue;
         }
         chain.has_catch_up |= episode.is_catch_up;
-        chain.techniques.extend(episode.techniques);
         chain.attempts.extend(episode.attempts);
         steps.extend(episode.steps);
         end = at + episode.length;

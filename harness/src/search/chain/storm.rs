@@ -14,6 +14,7 @@
 //! `shrink` need no code for storms. A storm is not observed, because no injection point could be
 //! traced to one of its many faults.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -28,7 +29,7 @@ use crate::scenario::Step;
 use crate::search::plan::Technique;
 
 const LENGTH: f64 = 12.0;
-const LATENCIES: [f64; 5] = [0.0, 0.02, 0.05, 0.1, 0.16];
+const LATENCIES: [f64; 4] = [0.02, 0.05, 0.1, 0.16];
 /// The length of a crash after which the node starts at once.
 const AT_ONCE: Range<f64> = 0.004..0.02;
 /// The length of a fault during which the other nodes probably elect a leader.
@@ -54,44 +55,53 @@ enum Repeated {
     Timed(&'static str, Vec<String>),
 }
 
-/// None if the cluster can have no fault that deposes a leader.
+/// The techniques of all storms of one run.
+pub(super) fn techniques(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> BTreeSet<Technique> {
+    use Technique::*;
+    let chances: &[(Technique, f64)] = if rng.random_ratio(1, 3) && has_bridge(cluster) {
+        // Slow links give a second candidate time to ask for its votes.
+        &[(Contests, 1.0), (Restarts, 0.5), (Latency, 0.8)]
+    } else if cluster.shape.nodes > 3 && cluster.has("partition") && rng.random() {
+        // Crashes would clear what the candidates of a minority have gathered.
+        &[(Splits, 1.0), (Latency, 0.8)]
+    } else {
+        &[
+            (Leaders, 1.0),
+            (NewLeaders, 0.5),
+            (Restarts, 0.4),
+            (Holds, 0.5),
+            (Renames, 0.5),
+            (Splits, 0.4),
+            (Groups, 0.3),
+            (Latency, 0.7),
+        ]
+    };
+    chances.iter().filter(|(_, chance)| rng.random_bool(*chance)).map(|(it, _)| *it).collect()
+}
+
+/// None if the cluster can have none of the faults of these techniques.
 pub(super) fn draw(
     cluster: &Cluster<'_>,
-    without: &[Technique],
+    techniques: &BTreeSet<Technique>,
     rng: &mut ChaCha8Rng,
 ) -> Option<Episode> {
-    let has = |technique| !without.contains(&technique);
-    let further = [
-        (Technique::NewLeaders, 0.5, of_new_leader(cluster, rng)),
-        (Technique::Restarts, 0.4, restarts(cluster, rng)),
-        (Technique::Holds, 0.5, Some(holds(cluster))),
-        (Technique::Renames, 0.5, at_renames(cluster, rng)),
-        (Technique::Splits, 0.4, Some(splits(cluster, rng))),
-        (Technique::Groups, 0.3, of_several(cluster, rng)),
-    ];
-    let mut all = vec![(Technique::Storms, of_leader(cluster, rng)?)];
-    all.extend(further.into_iter().filter_map(|(technique, chance, series)| {
-        Some((technique, series.filter(|_| rng.random_bool(chance))?))
-    }));
-
-    // Crashes would clear what the candidates of a minority have gathered.
-    if cluster.shape.nodes > 3 && cluster.has("partition") && rng.random() {
-        all = vec![(Technique::Splits, splits(cluster, rng))];
+    let mut episode = Episode { is_storm: true, ..Episode::default() };
+    let has_contests = techniques.contains(&Technique::Contests);
+    for step in has_contests.then(|| contests(cluster, rng)).flatten().unwrap_or_default() {
+        episode.add(step, Duration::ZERO);
     }
-    let contests =
-        contests(cluster, rng).filter(|_| rng.random_ratio(1, 3) && has(Technique::Contests));
-    if contests.is_some() {
-        let restarts = restarts(cluster, rng).filter(|_| rng.random());
-        all = Vec::from_iter(restarts.map(|series| (Technique::Restarts, series)));
-    }
-    all.retain(|(technique, _)| has(*technique));
-    let mut episode = Episode { techniques: [Technique::Storms].into(), ..Episode::default() };
-    episode.techniques.extend(contests.is_some().then_some(Technique::Contests));
-    contests.iter().flatten().for_each(|step| {
-        episode.add(step.clone(), Duration::ZERO);
-    });
-    for (technique, series) in all {
-        episode.techniques.insert(technique);
+    for technique in techniques {
+        let series = match technique {
+            Technique::Leaders => of_leader(cluster, rng),
+            Technique::NewLeaders => of_new_leader(cluster, rng),
+            Technique::Restarts => restarts(cluster, rng),
+            Technique::Holds => Some(holds(cluster)),
+            Technique::Renames => at_renames(cluster, rng),
+            Technique::Splits => Some(splits(cluster, rng)),
+            Technique::Groups => of_several(cluster, rng),
+            _ => None,
+        };
+        let Some(series) = series else { continue };
         let mut at = 0.1 + rng.random_range(0.0..series.period.start);
         while at < LENGTH {
             if let Some(step) = series.step(time(at, cluster), cluster, rng) {
@@ -100,14 +110,17 @@ pub(super) fn draw(
             at += rng.random_range(series.period.clone());
         }
     }
-    // Slow links give a second candidate time to ask for its votes.
-    let latency = *if contests.is_some() { LATENCIES.last() } else { LATENCIES.choose(rng) }?;
-    if latency > 0.0 && has(Technique::Latency) {
-        episode.techniques.insert(Technique::Latency);
+    episode.steps.first()?;
+    if techniques.contains(&Technique::Latency) {
+        let latency = *if has_contests { LATENCIES.last() } else { LATENCIES.choose(rng) }?;
         let variant = format!("all, {}ms", time(latency, cluster).as_millis());
         episode.add(step(Duration::ZERO, episode.length, "delay", &variant), Duration::ZERO);
     }
     Some(episode)
+}
+
+fn has_bridge(cluster: &Cluster<'_>) -> bool {
+    cluster.has("partition") && variants("partition", cluster).iter().any(|shape| shape == BRIDGE)
 }
 
 fn time(failovers: f64, cluster: &Cluster<'_>) -> Duration {
@@ -173,7 +186,6 @@ fn splits(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Series {
 /// win, they lead for long enough to be seen. The cluster agrees on its term again between two contests.
 fn contests(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Option<Vec<Step>> {
     const PERIOD: usize = 4;
-    variants("partition", cluster).iter().find(|shape| *shape == BRIDGE)?;
     let mut trigger = Trigger::after(Kind::Message);
     trigger.scope = Scope::All;
     let restart = Series {
