@@ -145,6 +145,10 @@ pub(crate) fn table_arguments(
             (toml::Value::Boolean(is_set), _) => {
                 arguments.extend(is_set.then(|| format!("--{name}")))
             }
+            // These arguments are stored, and name the cases of a suite.
+            (toml::Value::String(text), _) if name == "world" && text == "simulated" => {
+                arguments.push("--world=sealed".to_owned())
+            }
             (_, Some(texts)) => {
                 arguments.extend(texts.iter().map(|text| format!("--{name}={text}")))
             }

@@ -286,6 +286,17 @@ mod tests {
     }
 
     #[test]
+    fn the_world_simulated_is_accepted_and_stored_as_sealed() {
+        let spec = RunSpec::from_words(["--world=simulated"]).unwrap();
+        assert_eq!(spec.arguments().unwrap(), ["--world=sealed"]);
+        assert_eq!(spec.recorded()["world"], "sealed");
+
+        let mut options = scenario::Options::default();
+        options.set("world", "simulated");
+        assert_eq!(options.arguments().unwrap(), ["--world=sealed"]);
+    }
+
+    #[test]
     fn a_default_can_replace_the_option_of_a_scenario() {
         let spec = RunSpec::from_scenario("kill-all").unwrap();
         assert_eq!(spec.arguments().unwrap(), ["--scenario=kill-all"]);
