@@ -116,8 +116,8 @@ fn the_example_works() {
         "{}",
         ended.stdout
     );
-    assert!(parts(&ended, "absent").contains(&"operators.members"), "{}", ended.stdout);
-    assert!(ended.stdout.contains("the faults membership and wipe"), "{}", ended.stdout);
+    let optional = ended.stdout.lines().find(|line| line.starts_with("absent  optional parts"));
+    assert!(optional.is_some_and(|line| line.contains("operators.members")), "{}", ended.stdout);
     assert!(dir.runs().is_empty());
 }
 

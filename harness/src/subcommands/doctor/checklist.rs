@@ -63,6 +63,8 @@ pub(super) struct Halted;
 pub(super) struct Checklist {
     passed: u64,
     failed: Vec<String>,
+    /// The optional parts that the adapter file does not have.
+    unset: Vec<String>,
     stderr: Option<CapturedStderr>,
     stop: Option<Stop>,
     /// The cluster on which parts are being tried.
@@ -140,6 +142,19 @@ impl Checklist {
     /// Names a part that the description lacks, with its use.
     pub(super) fn absent(&self, part: &str, benefit: &str) {
         print_entry("absent", part, benefit);
+    }
+
+    /// Remembers an optional part that the adapter file lacks, for [`Checklist::print_optional`].
+    pub(super) fn optional(&mut self, part: &str) {
+        self.unset.push(part.to_owned());
+    }
+
+    /// Names all optional parts that the adapter file lacks, in one line.
+    pub(super) fn print_optional(&self) {
+        if !self.unset.is_empty() {
+            let parts = self.unset.join(", ");
+            self.absent("optional parts", &format!("{parts}; see docs/reference/description.md"));
+        }
     }
 
     /// Names a part that cannot be tried here, with the reason.

@@ -144,8 +144,9 @@ pub(crate) fn run(args: &DoctorArgs) -> anyhow::Result<Tally> {
         Err(Halted) => None,
     };
     if description.external.is_none() {
-        search_hints::name_lacks(&checklist, &description);
+        search_hints::name_lacks(&mut checklist, &description);
     }
+    checklist.print_optional();
     let (verdict, summary) = checklist.summary();
     output::result(&format!("\n{summary}\n"));
     match folder {
@@ -198,7 +199,7 @@ fn check_version(
     }
     match description.version().unwrap_or_default().as_str() {
         "" if description.is_built_in() || description.external.is_some() => {}
-        "" => checklist.absent("version", "would be recorded with every run"),
+        "" => checklist.optional("version"),
         version => checklist.pass("version", version),
     }
     Ok(())

@@ -30,7 +30,7 @@ pub(super) fn check_digest(checklist: &mut Checklist, trial: &Trial) {
     let tells_state =
         || trial.block_on(trial.system.replica(addresses[&trial.first_served()])).is_some();
     if !trial.description.has_digest() && !tells_state() {
-        return checklist.absent("replica.digest", "would let every run compare the replicas");
+        return checklist.optional("replica.digest");
     }
     if addresses.len() == 1 {
         return checklist.untried("replica.digest", "needs --nodes 2");
@@ -83,7 +83,7 @@ fn compare_replicas(trial: &Trial) -> Result<String, Failure> {
 /// A run confirms an upgrade by the versions that the nodes report, or else by their programs.
 pub(super) fn check_running_version(checklist: &mut Checklist, trial: &Trial) {
     if trial.description.upgrade_program().is_none() && !trial.description.has_node_image() {
-        return checklist.absent("upgrade", "would allow --upgrade-to");
+        return checklist.optional("upgrade");
     }
     let node = trial.first_served();
     match trial.block_on(trial.system.running_version(trial.cluster.address(node))) {
@@ -93,7 +93,7 @@ pub(super) fn check_running_version(checklist: &mut Checklist, trial: &Trial) {
                 .hint("it must exit with 0, and print text that `version.pattern` matches");
             checklist.fail("version.running", failure);
         }
-        None => checklist.absent("version.running", "would confirm an upgrade by the version"),
+        None => checklist.optional("version.running"),
     }
 }
 
@@ -164,7 +164,7 @@ fn start_again(trial: &Trial, node: NodeId) -> Result<(), Failure> {
 pub(super) fn check_own_faults(checklist: &mut Checklist, trial: &Trial) -> Result<(), Halted> {
     let faults = trial.system.own_faults();
     if faults.is_empty() {
-        checklist.absent("fault", "would allow the fault command");
+        checklist.optional("fault");
     }
     for fault in faults {
         checklist.check(&format!("fault {}", fault.name), || {

@@ -19,21 +19,20 @@ pub(super) fn check(checklist: &mut Checklist, trial: &Trial) -> Result<(), Halt
     let has = |operator| trial.system.admin().is_some_and(|admin| admin.has_operator(operator));
     let is_cluster = trial.cluster.served().len() >= 3;
     if !has(Operator::Snapshot) {
-        checklist.absent("operators.snapshot", "would allow the fault snapshot");
+        checklist.optional("operators.snapshot");
     } else {
         // The other commands do not depend on this one.
         let _ = checklist.check("operators.snapshot", || snapshot(trial));
     }
     if !has(Operator::Transfer) {
-        checklist.absent("operators.transfer", "would allow the fault transfer");
+        checklist.optional("operators.transfer");
     } else if is_cluster {
         let _ = checklist.check("operators.transfer", || transfer(trial));
     } else {
         checklist.untried("operators.transfer", "needs --nodes 3");
     }
     if !has(Operator::Members) {
-        let benefit = "with add and remove, would allow the faults membership and wipe";
-        checklist.absent("operators.members", benefit);
+        checklist.optional("operators.members");
         return Ok(());
     }
     checklist.check("operators.members", || list_members(trial))?;
@@ -129,7 +128,7 @@ fn change_members(checklist: &mut Checklist, trial: &Trial) -> Result<(), Halted
     let control = &trial.control;
     let is_added_first = control.adds_before_start();
     if !control.has_learners() {
-        checklist.absent("operators.demote", "with promote, would let membership take votes");
+        checklist.optional("operators.demote");
     } else if !control.only_replaces_members() {
         checklist.check("operators.demote", || {
             let is_done = |role| role == Some(MemberRole::Learner);
