@@ -135,7 +135,7 @@ impl<'a> Moments<'a> {
         let title = format!("Crash points: {}", evaluation.verdict_word());
         evaluation.markdown(&title, &totals, "".as_ref()).publish(folder)?;
         let top = evaluation.page_top(
-            evaluation.verdict_word(),
+            &evaluation.verdict_sentence(),
             "crash points",
             html! { p { (totals) } },
         );

@@ -235,6 +235,20 @@ impl Evaluation {
         }
     }
 
+    /// The first sentence of a page, such as `Invalid: 2 findings in 41 runs`.
+    pub(crate) fn verdict_sentence(&self) -> String {
+        let slowdowns =
+            self.failing_items().filter(|it| matches!(it.kind, ItemKind::Regression(_))).count();
+        let found = match (self.failing_findings().count(), slowdowns) {
+            (0, 0) if self.findings.is_empty() => "no findings".to_owned(),
+            (0, 0) => "no new findings".to_owned(),
+            (0, count) => words::counted(count as u64, "worse metric"),
+            (count, _) => words::counted(count as u64, "finding"),
+        };
+        let runs = words::counted(self.counts.runs, "run");
+        format!("{}: {found} in {runs}", words::sentence(self.verdict_word()))
+    }
+
     pub(crate) fn failing_items(&self) -> impl Iterator<Item = &Item> {
         self.items.iter().filter(|item| item.fails())
     }

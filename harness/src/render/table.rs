@@ -205,6 +205,7 @@ impl Evaluation {
     pub(crate) fn markdown(&self, title: &str, totals: &str, folder: &Path) -> JobSummary {
         let mut summary =
             JobSummary::new(&format!("{} {title}", sign(self.tally().exit().verdict())));
+        summary.paragraph(&format!("{}.", self.verdict_sentence()));
         let site = std::env::var(SITE_URL).ok().filter(|site| !site.is_empty());
         let campaign = folder
             .ancestors()
@@ -284,7 +285,8 @@ mod tests {
         };
         let evaluation = Evaluation { items: vec![item], ..Evaluation::default() };
         let summary = evaluation.markdown("night", "totals", Path::new(""));
-        let [title, "", _, _, row, "", "totals", ""] = Vec::from_iter(summary.text().lines())[..]
+        let [title, "", _, "", _, _, row, "", "totals", ""] =
+            Vec::from_iter(summary.text().lines())[..]
         else {
             panic!("{}", summary.text())
         };

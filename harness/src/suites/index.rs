@@ -49,10 +49,14 @@ pub(super) fn render(record: &Record, earlier: &[NightRecord]) -> String {
         record.suite,
         &record.started[..10.min(record.started.len())]
     );
+    // The headline also says what limits the verdict, such as a missing baseline.
+    let limits = headline.trim_start_matches(evaluation.verdict_word()).trim_start_matches(", ");
+    let limits = if limits.is_empty() { String::new() } else { format!(" ({limits})") };
+    let subject = format!("suite {}, {started}{limits}", record.suite);
     page(
         &title,
         html! {
-            (evaluation.page_top(&headline, &format!("suite {}, {started}", record.suite), totals(record)))
+            (evaluation.page_top(&evaluation.verdict_sentence(), &subject, totals(record)))
             (matrix(record, &evaluation))
             (coverage::section(record))
             (not_run(record))

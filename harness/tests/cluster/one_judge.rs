@@ -83,7 +83,7 @@ fn every_source_has_the_same_row() {
             text(&index.with_file_name("junit.xml")).contains("<failure message=\"Crash of n1")
         );
         let summary = text(&index.with_file_name("summary.md"));
-        let rows = Vec::from_iter(summary.lines().skip(4).take_while(|line| !line.is_empty()));
+        let rows = Vec::from_iter(summary.lines().skip(6).take_while(|line| !line.is_empty()));
         let [row] = rows[..] else { panic!("{line}: {summary}") };
         assert!(row.starts_with("| new | **Crash of n1") && row.contains("has vanished"), "{row}");
 

@@ -16,6 +16,7 @@ pub(super) fn render(report: &BugReport<'_>) -> String {
         header.hero.finding {
             p.run { "Breakwater finding " (report.number) " in " (report.system) }
             h1 { (report.finding.title()) }
+            p { (report.verdict_sentence()) }
             div.command { code { (words_apart(&report.command(report.scenario_file.as_deref()))) } }
             @for remark in report.remarks() { div.callout { (remark) } }
         }

@@ -11,6 +11,7 @@ const CALLERS: usize = 3;
 
 pub(super) fn render(report: &BugReport<'_>) -> JobSummary {
     let mut text = JobSummary::new(&report.title());
+    text.paragraph(&report.verdict_sentence());
     report.remarks().iter().for_each(|remark| text.paragraph(remark));
     let shown = report.shown;
     text.paragraph(&report.conclusion());

@@ -359,6 +359,16 @@ impl BugReport<'_> {
         format!("{}: {}", self.system, self.finding.title())
     }
 
+    /// The first sentence of the page, such as `Invalid: this failure occurred in 4 runs.`
+    fn verdict_sentence(&self) -> String {
+        let verdict = match (self.finding.is_failure(), self.finding.accepted()) {
+            (true, _) => "Invalid",
+            (false, Some(_)) => "Accepted as a known bug",
+            (false, None) => "Possible artefact of the simulation",
+        };
+        format!("{verdict}: this failure occurred {}.", self.finding.describe_frequency())
+    }
+
     /// Whether the harness ran inside a container image. Only `replay` can repeat such a run.
     fn has_harness_image(&self) -> bool {
         self.run.as_ref().is_some_and(|run| recorded_images::has_harness_image(&run.recorded.info))
