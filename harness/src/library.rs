@@ -85,7 +85,9 @@ impl Registry {
     /// Adds all to the tables of this process.
     fn install(self) -> Result<(), BadUsage> {
         if let Some(name) = self.taken_name() {
-            return Err(BadUsage(format!("the registry adds {name}, which is built in")));
+            return Err(BadUsage(format!(
+                "the registry adds {name}, but that name is already built in"
+            )));
         }
         let is_added = |name: &&str| self.workloads.iter().any(|workload| workload.name == *name);
         if let Some(name) = self.effects.keys().copied().find(|name| !is_added(name)) {
@@ -211,14 +213,14 @@ fn work_for_parent(registry: Registry, task: &str) -> anyhow::Result<i32> {
 pub enum NoVerdict {
     /// The program lacks [`embed!`](crate::embed).
     #[error(
-        "this program cannot make runs\nhint: add `harness::embed!();` outside of any function"
+        "this program cannot start runs\nhint: add `harness::embed!();` outside of any function"
     )]
     NotEmbedded,
     /// The specification is faulty.
     #[error(transparent)]
     Usage(#[from] BadUsage),
     /// The process of the run could not be started.
-    #[error("start a run: {0}")]
+    #[error("cannot start a run: {0}")]
     Start(#[from] std::io::Error),
     /// The run was refused, or its nodes did not start.
     #[error("the run ended with exit code {exit_code} and without a verdict:\n{messages}")]

@@ -121,7 +121,10 @@ fn a_process_that_goes_on_after_an_info_is_taken_as_two() {
 fn names_that_are_unknown_come_with_those_that_are_known() {
     let dir = TestFolder::new();
     for (arguments, words) in [
-        (&["check", "stale.jsonl"][..], "the model is not known\nhint: --model, one of register"),
+        (
+            &["check", "stale.jsonl"][..],
+            "the model is not known\nhint: pass --model with one of register",
+        ),
         (&["check", "stale.jsonl", "--model", "kettle"], "unknown model \"kettle\"\nhint: one of"),
         (
             &["check", "stale.jsonl", "--model", "register", "--property", "hot"],
@@ -206,7 +209,7 @@ fn a_manifest_is_judged_row_by_row() {
     let ended = run(&format!("{good}{}", row("stale.jsonl", "valid", "kettle")));
     assert_eq!(ended.code, 2, "{}", ended.stdout);
     assert!(
-        ended.stdout.contains("NOT JUDGED  1 row: there is no checker for kettle"),
+        ended.stdout.contains("NOT CHECKED  1 row: there is no checker for kettle"),
         "{}",
         ended.stdout
     );
@@ -316,7 +319,7 @@ fn the_folder_of_a_run_of_jepsen_is_read() {
     dir.write("run/history.edn", FINE);
     assert_eq!(dir.run(&["check", "run", "--model", "register"]).code, 0);
     let unnamed = dir.run(&["check", "run"]);
-    assert!(unnamed.stderr.contains("hint: --model, one of"), "{}", unnamed.stderr);
+    assert!(unnamed.stderr.contains("hint: pass --model with one of"), "{}", unnamed.stderr);
 }
 
 #[test]

@@ -14,8 +14,8 @@ pub struct CheckArgs {
     /// Histories, folders of runs, or `-` for stdin
     #[arg(required_unless_present = "manifest", value_name = "FILE")]
     pub files: Vec<PathBuf>,
-    /// The model of the objects; see `list models`. Or a file with a model of your own: a program,
-    /// or a filter for jq [default for a run's folder: that of its workload]
+    /// The model of the objects; see `list models`. Or a file with a custom model: a program or a jq
+    /// filter [default for a run's folder: that of its workload]
     #[arg(long, value_name = "NAME")]
     pub model: Option<String>,
     /// The property to check; see `list properties` [default: the first of the model]
@@ -27,10 +27,10 @@ pub struct CheckArgs {
     /// The sum of all accounts of a bank
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub total: Option<i64>,
-    /// Kinds of anomalies that do not count, such as `internal`
+    /// Anomaly types to ignore, such as `internal`
     #[arg(long, value_delimiter = ',', value_name = "KIND")]
     pub ignore: Vec<String>,
-    /// The only kinds of anomalies that count, such as `G1a,G1b`
+    /// Report only these anomaly types, such as `G1a,G1b`
     #[arg(long, value_delimiter = ',', value_name = "KIND")]
     pub only: Vec<String>,
     /// How histories are written
@@ -42,7 +42,7 @@ pub struct CheckArgs {
     /// Memory limit of this process
     #[arg(long, default_value = "2GiB", value_parser = bytes, value_name = "SIZE")]
     pub memory_budget: usize,
-    /// Number of threads; 0 for one on each core
+    /// Number of threads; 0 for one per core
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(0..=1024))]
     pub threads: u16,
     /// Print the check as JSON
@@ -51,13 +51,13 @@ pub struct CheckArgs {
     /// Write the evidence for the verdict to this file, for `verify`
     #[arg(long, value_name = "FILE")]
     pub evidence: Option<PathBuf>,
-    /// Write verdict, explanation and drawing to this file, as a page
+    /// Write the verdict, explanation and diagram to this file as an HTML page
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
     /// Check with two algorithms, and verify the evidence
     #[arg(long)]
     pub doublecheck: bool,
-    /// Check all histories of a table, and report verdicts that differ from it
+    /// Check all histories listed in a table, and report verdicts that differ from the expected ones
     ///
     /// Columns are separated by tabs, commas or semicolons, and found by their names: file, model,
     /// property, verdict, init.
@@ -74,7 +74,7 @@ pub struct WatchArgs {
     /// A history that is being written, or `-` for stdin
     #[arg(value_name = "FILE", default_value = "-")]
     pub file: PathBuf,
-    /// The model of the objects; see `list models`. Or a file with a model of your own
+    /// The model of the objects; see `list models`. Or a file with a custom model
     #[arg(long, value_name = "NAME")]
     pub model: String,
     /// The property to check; see `list properties` [default: the first of the model]
@@ -117,11 +117,11 @@ pub struct ReadingArgs {
 /// The order of the events of a history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Order {
-    /// That of the lines, unless these are logs in sequence.
+    /// Line order, unless the file is several logs appended to one another.
     Detect,
-    /// That of the lines.
+    /// Line order.
     Lines,
-    /// That of their times.
+    /// Timestamp order.
     Times,
 }
 

@@ -49,7 +49,7 @@ fn history_of_run(folder: &Path) -> anyhow::Result<PathBuf> {
     found.ok_or_else(|| {
         let names: Vec<&str> = names().copied().collect();
         anyhow!(
-            "{}: there is no history in this folder\nhint: that of a run has one of {}",
+            "{}: there is no history in this folder\nhint: a run's folder has one of {}",
             folder.display(),
             names.join(", ")
         )
@@ -80,14 +80,15 @@ pub(crate) fn is_foreign_run(path: &Path) -> bool {
 
 /// Reads a small file that a person may have typed, in any encoding that a history may have.
 pub(crate) fn read_text(path: &Path) -> anyhow::Result<String> {
-    let reading = || format!("read {}", path.display());
+    let reading = || format!("cannot read {}", path.display());
     decode_text(&std::fs::read(path).with_context(reading)?).with_context(reading)
 }
 
 impl Source {
     /// A file, the folder of a run, or `-` for stdin.
     pub(crate) fn new(path: &Path, reading: &ReadingArgs) -> anyhow::Result<Source> {
-        let parts = files_of_etcd(path).with_context(|| format!("read {}", path.display()))?;
+        let parts =
+            files_of_etcd(path).with_context(|| format!("cannot read {}", path.display()))?;
         let file =
             if path.is_dir() && parts.is_empty() { history_of_run(path)? } else { path.to_owned() };
         // Only a run of the harness may be cut short by a kill, and always follows the harness's
@@ -142,8 +143,9 @@ impl Source {
         if self.path.as_os_str() == "-" {
             return Ok(Box::new(BufReader::new(std::io::stdin())));
         }
-        let open =
-            |path: &PathBuf| File::open(path).with_context(|| format!("open {}", path.display()));
+        let open = |path: &PathBuf| {
+            File::open(path).with_context(|| format!("cannot open {}", path.display()))
+        };
         let mut file: Box<dyn Read> = Box::new(open(self.parts.first().unwrap_or(&self.path))?);
         for part in self.parts.iter().skip(1) {
             file = Box::new(file.chain(open(part)?));

@@ -22,10 +22,10 @@ pub(crate) fn parse(text: &str) -> anyhow::Result<InitialWords> {
         "0-or-written" => Some(Initial::Any),
         _ => match text.strip_prefix("total=").map(str::parse) {
             Some(total) => {
-                let total = total.context("read --initial: expected total=N")?;
+                let total = total.context("invalid --initial: expected total=N")?;
                 return Ok(InitialWords { initial: None, total: Some(total) });
             }
-            None => Some(text.parse().context("read --initial")?),
+            None => Some(text.parse().context("invalid --initial")?),
         },
     };
     Ok(InitialWords { initial, total: None })

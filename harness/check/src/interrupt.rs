@@ -23,7 +23,7 @@ pub(crate) fn listen() -> anyhow::Result<Arc<AtomicBool>> {
     let mut signals = SigSet::empty();
     signals.add(Signal::SIGINT);
     signals.add(Signal::SIGTERM);
-    signals.thread_block().context("block signals")?;
+    signals.thread_block().context("cannot block signals")?;
     let interrupted = Arc::new(AtomicBool::new(false));
     let seen = Arc::clone(&interrupted);
     let wait = move || {
@@ -38,6 +38,9 @@ pub(crate) fn listen() -> anyhow::Result<Arc<AtomicBool>> {
             output::note("stopping: the result so far follows; press Ctrl-C again to exit at once");
         }
     };
-    std::thread::Builder::new().name("signals".to_owned()).spawn(wait).context("start a thread")?;
+    std::thread::Builder::new()
+        .name("signals".to_owned())
+        .spawn(wait)
+        .context("cannot start a thread")?;
     Ok(interrupted)
 }

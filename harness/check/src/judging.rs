@@ -59,7 +59,7 @@ impl Judged {
             None => return,
         };
         if self.check.verdict == Verdict::Valid {
-            let summary = "no violation was found, which proves nothing here".to_owned();
+            let summary = "no violation was found, but that is inconclusive here".to_owned();
             let unknown = Check::new(&self.check.name, Verdict::Unknown, summary);
             self.check = Check { reason: Some(reason.to_owned()), ..unknown };
             self.proved = self.proved.and(Some(false));
@@ -90,7 +90,7 @@ pub(crate) fn judge(job: &Job, interrupted: &Arc<AtomicBool>) -> anyhow::Result<
     let name = job.source.name();
     let theirs = job.clone();
     let work = move |spending: &Spending| read_and_judge(&theirs, spending, cpu);
-    let ended = watched(&spending, &name, work).context("start a thread")?;
+    let ended = watched(&spending, &name, work).context("cannot start a thread")?;
     let mut judged = match ended {
         Ended::Done(judged) => judged?,
         Ended::Panicked => return Err(CheckerPanicked.into()),
@@ -139,7 +139,7 @@ fn read_and_judge(job: &Job, spending: &Spending, cpu: Duration) -> anyhow::Resu
         None if operations.is_empty() => unknown(
             job,
             "no operation was recorded",
-            "a history without operations proves nothing".to_owned(),
+            "a history without operations is inconclusive".to_owned(),
         ),
         None => {
             let judging = || format!("judge {}", job.source.name());
@@ -190,11 +190,11 @@ fn second_opinion(
     let second = job
         .checker
         .check(operations, &options, budget)
-        .map_err(|error| anyhow!("judge {} again: {error}", job.source.name()))?;
+        .map_err(|error| anyhow!("cannot check {} again: {error}", job.source.name()))?;
     let differs = second.verdict != Verdict::Unknown && second.verdict != check.verdict;
     let contradiction = differs.then(|| {
         format!(
-            "the fastest algorithm says {:?}, the search says {:?}",
+            "the checkers disagree: the fastest algorithm says {:?}, the search says {:?}",
             check.verdict, second.verdict
         )
     });

@@ -78,7 +78,10 @@ pub(crate) fn check(args: &CheckArgs, path: &Path) -> anyhow::Result<Tally> {
     stdout::print(&numbers.text(), &mut tally);
     for (what, number) in &not_judged {
         let rows = counted(*number, "row");
-        stdout::print(&format!("NOT JUDGED  {rows}: there is no checker for {what}\n"), &mut tally);
+        stdout::print(
+            &format!("NOT CHECKED  {rows}: there is no checker for {what}\n"),
+            &mut tally,
+        );
     }
     if numbers.decided == 0 {
         let rows = counted(rows.len() as u64, "row");
@@ -90,7 +93,7 @@ pub(crate) fn check(args: &CheckArgs, path: &Path) -> anyhow::Result<Tally> {
 
 /// Judges one history in a separate process.
 fn ask(args: &CheckArgs, file: &Path, row: &Row) -> anyhow::Result<Answer> {
-    let program = std::env::current_exe().context("find this program")?;
+    let program = std::env::current_exe().context("cannot find this program")?;
     let mut command = Command::new(program);
     // The program is either `check` or `harness`, with `check` as its subcommand.
     let subcommand = std::env::args_os().nth(1).filter(|first| first == "check");
@@ -105,7 +108,7 @@ fn ask(args: &CheckArgs, file: &Path, row: &Row) -> anyhow::Result<Answer> {
         .arg("--")
         .arg(file)
         .stdin(Stdio::null());
-    let ended = command.output().context("start this program")?;
+    let ended = command.output().context("cannot start this program")?;
     let report: Value = serde_json::from_slice(&ended.stdout).unwrap_or(Value::Null);
     let number = |name: &str| report["spent"][name].as_f64().unwrap_or(0.0);
     let stderr = String::from_utf8_lossy(&ended.stderr);
@@ -219,8 +222,8 @@ impl Numbers {
     fn text(&self) -> String {
         format!(
             "\n{} agree, {} undecided, {} disagree, {} failed\n\
-             checking {:.3} s ({:.3} s of CPU), slowest {:.3} s; reading {:.3} s ({:.3} s of CPU); \
-             most memory {} MiB\n",
+             checking {:.3} s ({:.3} s of CPU), slowest {:.3} s; reading {:.3} s ({:.3} s of \
+             CPU); peak memory {} MiB\n",
             self.of(Agreement::Agrees),
             self.of(Agreement::Undecided),
             self.of(Agreement::Disagrees),

@@ -52,8 +52,8 @@ impl Opening {
         let mut examined = examine(&events, self.order)?;
         if examined.is_out_of_order && !std::mem::replace(&mut self.is_out_of_order, true) {
             examined.notes.push(
-                "times go back, but a stream is judged in the order of its lines; `check` orders a \
-                file by time, and --order lines says that the lines are right"
+                "times go back, but a stream is checked in the order of its lines; `check` orders \
+                 a file by time, and --order lines says that the lines are right"
                     .to_owned(),
             );
         }

@@ -209,7 +209,7 @@ fn threads() -> usize {
 }
 
 fn nothing_recorded() -> Check {
-    unknown("no operation was recorded", "a history without operations proves nothing")
+    unknown("no operation was recorded", "a history without operations is inconclusive")
 }
 
 /// Replaces the checks if a checker panicked. That is a defect of the harness, so the verdict is
@@ -222,7 +222,7 @@ pub fn checker_panicked() -> Check {
 }
 
 fn not_judged(reason: &str) -> Check {
-    unknown("the history could not be judged", reason)
+    unknown("the history could not be checked", reason)
 }
 
 fn unknown(summary: &str, reason: &str) -> Check {

@@ -43,8 +43,8 @@ pub(crate) fn find(
         return match property {
             None | Some(LINEARIZABLE) => own::load(model).map(Checker::Own),
             Some(property) => Err(anyhow!(
-                "unknown property {property:?} of the model {model}\nhint: models of one's own are \
-                judged by {LINEARIZABLE}"
+                "unknown property {property:?} of the model {model}\n\
+                 hint: custom models can only be checked for {LINEARIZABLE}"
             )),
         };
     }
@@ -65,7 +65,7 @@ pub(crate) fn find(
 /// The error for a history without a model.
 pub(crate) fn which_model(file: &std::path::Path) -> anyhow::Error {
     anyhow!(
-        "{}: the model is not known\nhint: --model, one of {}",
+        "{}: the model is not known\nhint: pass --model with one of {}",
         file.display(),
         names().join(", ")
     )

@@ -217,7 +217,7 @@ fn a_jq_model_without_an_end_fails() {
         ("reduce range(300000) as $level (0; [.])", "too deep"),
         ("reduce range(200) as $level (0; [.])", "128 levels"),
         ("def again: again; again", "no answer after 10,000,000 steps"),
-        ("halt", "it called halt"),
+        ("halt", "the filter called `halt`"),
     ] {
         folder.write("model.jq", model);
         assert!(
@@ -316,7 +316,7 @@ fn no_subcommand_succeeds_without_evidence() {
     folder.write("empty.jsonl", "");
     assert_eq!(convert("empty.jsonl -o again.jsonl").unwrap(), 2);
     let error = convert("fine.jsonl -o fine.jsonl").unwrap_err().to_string();
-    assert!(error.contains("is the history that is read"), "{error}");
+    assert!(error.contains("is also the input file"), "{error}");
     folder.check("fine.jsonl --model register --evidence evidence.json", 0, "Valid");
     assert_eq!(verify("evidence.json fine.jsonl"), 0);
 
@@ -433,13 +433,13 @@ mod etcd {
         check(
             vec![put("1", 2), put("2", 3), earlier, found("2", 3)],
             0,
-            "not judged: reads of an earlier revision",
+            "not checked: reads of an earlier revision",
         );
         let other = |kind| (json!({"Type": kind}), json!({}));
         check(
             vec![put("1", 2), other("compact"), found("1", 2)],
             0,
-            "not judged: compact requests",
+            "not checked: compact requests",
         );
         check(vec![put("1", 2), other("swap")], 254, "the request `swap`");
         check(vec![put("1", 2), found("9", 8)], 254, "expected the operations of all clients");
@@ -469,7 +469,11 @@ mod etcd {
             folder.write("report/client-2/watch.json", lines([watch]));
         };
         watch(&changes.each_ref());
-        folder.check("report --model kv", 0, "not judged: watches, which --model watch judges (1)");
+        folder.check(
+            "report --model kv",
+            0,
+            "not checked: watches, which --model watch checks (1)",
+        );
         folder.check("report --model watch", 0, "Valid");
         folder.check("report --model watch --property revisions", 0, "3 changes and 1 scan");
         folder.check("report/client-2/watch.json --model watch", 0, "Valid");

@@ -80,7 +80,9 @@ impl BeyondExt4 {
             BeyondExt4::Zeros => "an append left zeros",
             BeyondExt4::Garbage => "an append left garbage",
             BeyondExt4::PartOfPage => "a part of a page survived",
-            BeyondExt4::CommittedName => "a name was lost for lack of a sync of its directory",
+            BeyondExt4::CommittedName => {
+                "a file name was lost because its directory was not synced"
+            }
             BeyondExt4::ReorderedNames => "a name was lost although a later change survived",
             BeyondExt4::HalfRename => "a rename left both names",
             BeyondExt4::FlushedData => "data was lost that ext4 would have written by itself",

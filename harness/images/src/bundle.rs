@@ -25,7 +25,7 @@ impl Bundle {
         let places = if path.is_dir() {
             None
         } else {
-            Some(places(path).map_err(failed("it is damaged, or no tar archive"))?)
+            Some(places(path).map_err(failed("it is damaged, or not a tar archive"))?)
         };
         Ok(Bundle { path: path.to_owned(), places })
     }

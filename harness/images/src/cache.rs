@@ -78,7 +78,7 @@ impl Cache {
         if metadata.is_file() {
             File::open(path)?.take(8).read_to_end(&mut beginning)?;
         } else if !metadata.is_dir() {
-            return refuse("it is no file and no folder");
+            return refuse("it is neither a file nor a folder");
         }
         if is_compressed(&beginning) {
             let stamp = [

@@ -48,7 +48,7 @@ impl Context {
     fn read(&self, source: &Source) -> io::Result<Image> {
         let Some(folder) = self.cache.clone() else {
             return refuse(format!(
-                "there is no folder to unpack it\nhint: set {CACHE_VARIABLE} or HOME"
+                "there is no cache folder to unpack it into\nhint: set {CACHE_VARIABLE} or HOME"
             ));
         };
         let cache = Cache { folder, mib_max: Quota::mib_max()? };
@@ -59,7 +59,7 @@ impl Context {
         };
         if let Some(pinned) = pinned.filter(|pinned| **pinned != digest) {
             return refuse(format!(
-                "the run needs {pinned:?}, and it is {digest} now\nhint: with --adapter FILE, a replay takes the current images"
+                "the run needs {pinned:?}, but the image is now {digest}\nhint: with --adapter FILE, a replay takes the current images"
             ));
         }
         Image::open(source, &digest, cache.find(&digest).ok_or(io::ErrorKind::NotFound)?)

@@ -40,7 +40,7 @@ pub fn enter_if_asked() -> Option<i32> {
     let mut words = std::env::args_os().skip(1);
     words.next().filter(|word| word == LAUNCHER_ARGUMENT)?;
     let Err(error) = start(&Vec::from_iter(words)) else { return Some(0) };
-    output::note(&format!("error: start a program in its image: {error}"));
+    output::note(&format!("error: cannot start a program in its image: {error}"));
     Some(CANNOT_START)
 }
 

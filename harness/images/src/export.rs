@@ -52,7 +52,7 @@ impl Exporter {
     /// Asks docker and podman for an image that they have, and then skopeo for one in its registry.
     pub(crate) fn find(name: &str) -> io::Result<Exporter> {
         if !name.starts_with(|letter: char| letter.is_ascii_alphanumeric()) {
-            return refuse("this is no name of an image");
+            return refuse("this is not a valid image name");
         }
         let has_transport = TRANSPORTS.iter().any(|transport| name.starts_with(transport));
         let programs = if has_transport { &[SKOPEO][..] } else { &["docker", "podman", SKOPEO] };

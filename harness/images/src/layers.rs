@@ -99,7 +99,9 @@ impl Changes<'_> {
         let place = self.place(path)?;
         let folder = place.parent().unwrap_or(self.root);
         match name.as_bytes().strip_prefix(WHITEOUT) {
-            Some(b"" | b"." | b"..") => return refuse("the whiteout leaves its folder"),
+            Some(b"" | b"." | b"..") => {
+                return refuse("a whiteout entry points outside its folder");
+            }
             Some(OPAQUE) => {
                 create_folders(folder)?;
                 self.note_written(folder);

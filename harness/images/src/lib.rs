@@ -124,7 +124,7 @@ impl From<ImageError> for io::Error {
 fn failed<E: Into<io::Error>>(what: impl fmt::Display) -> impl FnOnce(E) -> io::Error {
     move |error| {
         let error: io::Error = error.into();
-        io::Error::new(error.kind(), format!("{what}: {error}"))
+        io::Error::new(error.kind(), format!("cannot {what}: {error}"))
     }
 }
 

@@ -37,7 +37,7 @@ impl Quota {
         self.entries += 1;
         if self.bytes > self.mib_max.saturating_mul(1 << 20) {
             return refuse(format!(
-                "the image is larger than the limit of {} MiB\nhint: {SIZE_VARIABLE} sets another",
+                "the image is larger than the limit of {} MiB\nhint: {SIZE_VARIABLE} sets another limit",
                 self.mib_max
             ));
         }

@@ -234,7 +234,7 @@ fn a_damaged_or_large_image_is_refused() {
         (gzip(&packed(saved(&large))), "larger than the limit of 1 MiB"),
         (packed(layout(&long_name, gzip)), "more than 1 MiB between two files"),
         (layers[0].clone(), "docker export"),
-        (vec![b'x'; 2000], "no tar archive"),
+        (vec![b'x'; 2000], "not a tar archive"),
         (b"\xfd7zXZ\0...".to_vec(), "compressed with xz"),
     ];
     for (bytes, expected) in table {

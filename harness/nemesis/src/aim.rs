@@ -165,9 +165,9 @@ impl Aim {
                 named.is_none_or(|name| service.group == name || service.name == name)
             });
             return match spec.named_nodes().iter().find(|node| !nodes.contains(node)) {
-                Some(node) => Err(format!("{node} cannot get this fault")),
+                Some(node) => Err(format!("{node} is not eligible for this fault")),
                 None if nodes.len() < planned.kind.nodes_min.into() => {
-                    Err("too few nodes can get this fault".to_owned())
+                    Err("too few nodes are eligible for this fault".to_owned())
                 }
                 None => Ok(Aim { nodes, others: Vec::new(), group: named.map(str::to_owned) }),
             };
@@ -204,7 +204,8 @@ impl Aim {
         };
         let name = group.map_or_else(String::new, |name| format!(" of {name}"));
         let aim = Aim { nodes, others, group: group.map(str::to_owned) };
-        fits.then_some(aim).ok_or_else(|| format!("too few nodes{name} can get this fault"))
+        fits.then_some(aim)
+            .ok_or_else(|| format!("too few nodes{name} are eligible for this fault"))
     }
 }
 
@@ -246,7 +247,7 @@ mod tests {
         assert_eq!(aim("partition", "leader, both, in db", 0), Ok([vec![1, 2, 3], vec![5]]));
         assert_eq!(
             aim("kill", "one, in load", 0),
-            Err("too few nodes of load can get this fault".to_owned())
+            Err("too few nodes of load are eligible for this fault".to_owned())
         );
     }
 }

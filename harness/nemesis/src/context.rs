@@ -24,7 +24,7 @@ use crate::spec::Amount;
 pub(super) const PROBE_PATIENCE: Duration = Duration::from_millis(250);
 
 /// Reason of faults that cannot be attempted without operator commands.
-const NO_ADMIN: &str = "the system has no commands for operators";
+const NO_ADMIN: &str = "the system has no admin commands";
 
 /// The cluster as the nemesis controls it, besides the platform. Calls block, each for seconds at
 /// most.
@@ -304,7 +304,9 @@ impl FaultContext<'_> {
 
     /// The node that the step before has hit.
     pub(super) fn same_node(&self) -> Result<NodeId, String> {
-        self.sequence.same_node(self.index).ok_or_else(|| "the step before hit no node".to_owned())
+        self.sequence
+            .same_node(self.index)
+            .ok_or_else(|| "the previous step hit no node".to_owned())
     }
 
     /// Notes that these nodes, which this fault holds, are going to be damaged.
@@ -357,7 +359,7 @@ impl FaultContext<'_> {
         } else if self.control.has_operator(operator) {
             Ok(())
         } else {
-            Err("[operators] of the system's description lacks the commands for it".to_owned())
+            Err("[operators] in the adapter file lacks the commands for this fault".to_owned())
         }
     }
 

@@ -175,7 +175,7 @@ impl NetworkClaim {
 impl Drop for NetworkClaim {
     fn drop(&mut self) {
         if let Err(error) = self.release() {
-            tracing::error!("the network is not as it was: {error}");
+            tracing::error!("the network was not restored: {error}");
         }
     }
 }

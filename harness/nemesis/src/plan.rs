@@ -67,7 +67,7 @@ const STAGED_MARGIN: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum, serde::Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Program {
-    /// One fault at a time, the kinds in turn.
+    /// One fault at a time, cycling through the kinds.
     Single,
     /// One fault in each interval, sometimes several at once.
     Mix,

@@ -397,7 +397,9 @@ impl Sequence {
         }
         match step.before.map(|before| state.progress[before]) {
             None | Some(Progress { node: Some(_), .. }) => Permission::Granted,
-            Some(before) if before.has_begun => Permission::Refused("the step before hit no node"),
+            Some(before) if before.has_begun => {
+                Permission::Refused("the previous step hit no node")
+            }
             Some(before) if before.is_over || state.has_ended => {
                 Permission::Refused("the step before never began")
             }

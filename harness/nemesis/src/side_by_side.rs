@@ -162,7 +162,8 @@ impl Injector {
         let install = || {
             let _turn = self.turn(planned, turns);
             if self.began.elapsed() > stop.max(start + LATE) {
-                return self.skip(index, "its time had passed when it could begin");
+                return self
+                    .skip(index, "the fault's time had already passed when it could have begun");
             }
             self.install(index)
         };

@@ -88,7 +88,7 @@ impl FaultSpec {
                     groups[last].push(node);
                 } else if let Some(amount) = Amount::parse(kind, word)? {
                     if spec.amount.replace(amount).is_some() {
-                        return Err("it has two values".to_owned());
+                        return Err("the fault is given two values".to_owned());
                     }
                 } else {
                     others.push(word);
@@ -299,8 +299,9 @@ impl Amount {
         } else if *kind == LOSS {
             let percent = word.strip_suffix('%').and_then(|number| number.parse().ok());
             let percent = percent.filter(|percent| (0.1..=100.0).contains(percent));
-            let percent = percent
-                .ok_or_else(|| format!("{word:?} is not a share such as 20%, of 0.1% to 100%"))?;
+            let percent = percent.ok_or_else(|| {
+                format!("{word:?} is not a percentage such as 20%, of 0.1% to 100%")
+            })?;
             Ok(Some(Amount::LossPercent(percent)))
         } else {
             Ok(None)
@@ -371,7 +372,7 @@ mod tests {
             ("partition n1 |", "has no node"),
             ("partition n1 n2 n3", "cuts nothing"),
             ("delay 200", "not a delay"),
-            ("loss 120%", "not a share"),
+            ("loss 120%", "not a percentage"),
             ("kill follower, torn", "\"follower, torn\""),
             ("client-pause n1", "cannot name nodes"),
             ("wipe n1 n2", "one node"),

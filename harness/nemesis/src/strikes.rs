@@ -100,7 +100,7 @@ impl Injector {
     }
 
     fn evidence(&self, effect: Effect, hit: &Hit) -> Observation {
-        let mut summary = "the tracer acted at the event".to_owned();
+        let mut summary = "the simulator injected the fault at the event".to_owned();
         let mut evidence = BTreeMap::new();
         if effect == Effect::PowerLoss {
             let mut reports = Vec::new();
@@ -117,10 +117,12 @@ impl Injector {
     /// Returns what was done, in words.
     fn heal_strike(&self, index: usize) -> Result<String, String> {
         let down: Vec<u16> = requests::send(&Request::HealStrike(index))
-            .map_err(|error| format!("heal a fault: {error}"))?;
+            .map_err(|error| format!("cannot heal a fault: {error}"))?;
         let restart = |node: u16| {
             let node = NodeId(node);
-            self.control.restart(node).map_err(|error| format!("bring {node} back: {error}"))?;
+            self.control
+                .restart(node)
+                .map_err(|error| format!("cannot restart {node}: {error}"))?;
             Ok(node.to_string())
         };
         // One failure must not keep the other nodes down.

@@ -110,7 +110,7 @@ impl Capabilities {
 
 /// Reason for a capability that was not tried because one that it needs is missing. The other one's
 /// reason matters more.
-pub(crate) const NOT_TRIED: &str = "not tried, because something above is missing";
+pub(crate) const NOT_TRIED: &str = "not tried, because a requirement above is missing";
 
 /// One line of the child's report.
 #[derive(Serialize, Deserialize)]

@@ -90,7 +90,7 @@ pub fn choose(
         }
         (PlatformChoice::Auto, Some((capability, reason))) => {
             let why = format!(
-                "platform loopback, which is weaker: {} missing ({reason})\nhint: {}",
+                "platform loopback, which supports fewer faults: {} missing ({reason})\nhint: {}",
                 capability.name(),
                 capabilities.remedy(capability),
             );

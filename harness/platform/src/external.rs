@@ -28,7 +28,10 @@ impl Platform for External {
     }
 
     fn notes(&self) -> Vec<String> {
-        vec!["the nodes are not started, stopped, cut off or watched by the harness".to_owned()]
+        vec![
+            "the nodes are not started, stopped, partitioned or monitored by the harness"
+                .to_owned(),
+        ]
     }
 
     fn listen_address(&self, node: NodeId) -> SocketAddr {

@@ -119,7 +119,7 @@ pub struct SignalledChild {
 #[derive(Debug, thiserror::Error)]
 pub enum PlatformError {
     /// A system call failed.
-    #[error("{what}: {source}")]
+    #[error("cannot {what}: {source}")]
     Os {
         /// The attempted action, as a verb phrase.
         what: String,
@@ -130,7 +130,7 @@ pub enum PlatformError {
     #[error("{0}")]
     Unsupported(String),
     /// An expected event did not happen within the limit.
-    #[error("{what}: not within {waited:?}")]
+    #[error("{what}: timed out after {waited:?}")]
     Timeout {
         /// The awaited event, as a verb phrase.
         what: String,
@@ -304,7 +304,7 @@ pub trait Fabric: Send + Sync {
 fn carries_no_packets(fabric: &str, what: &str) -> PlatformError {
     PlatformError::Unsupported(format!(
         "the fabric {fabric} cannot {what}: it does not carry the packets itself\n\
-         hint: --platform namespaces --fabric nftables can"
+         hint: use --platform namespaces --fabric nftables"
     ))
 }
 

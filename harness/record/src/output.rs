@@ -14,7 +14,7 @@ pub fn result(text: &str) {
     let text = escaped(text, &["\n", "\t"], out.is_terminal());
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
-            note(&format!("error: write to stdout: {error}"));
+            note(&format!("error: cannot write to stdout: {error}"));
         }
         Ok(()) | Err(_) => {}
     }

@@ -8,6 +8,6 @@ use serde::{Deserialize, Serialize};
 pub enum ReadMode {
     /// A read sees every write that was acknowledged before.
     Linearizable,
-    /// A read returns the state of the asked node, which may be old.
+    /// A read returns the state of the node that received it, which may be stale.
     Local,
 }

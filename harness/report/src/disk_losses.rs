@@ -101,7 +101,7 @@ pub fn model_of(faults: &[FaultRecord]) -> Option<String> {
     let model = &losses.first()?.model;
     let beyond: BTreeSet<&String> = losses.iter().flat_map(|loss| &loss.beyond_ext4).collect();
     Some(if beyond.is_empty() && losses.iter().all(|loss| loss.lines().is_empty()) {
-        "does not depend on the disk model: no power loss took anything from a disk".to_owned()
+        "does not depend on the disk model: no power loss discarded any data".to_owned()
     } else if beyond.is_empty() {
         let used = if model == "ext4" { String::new() } else { format!(", not only with {model}") };
         format!(

@@ -20,7 +20,7 @@ use crate::{html, junit, node_log};
 #[derive(Debug, Error)]
 pub enum WriteError {
     /// The folder cannot be created.
-    #[error("create folder {}: {source}", path.display())]
+    #[error("cannot create folder {}: {source}", path.display())]
     CreateFolder {
         /// The folder.
         path: PathBuf,
@@ -36,7 +36,7 @@ pub enum WriteError {
         source: io::Error,
     },
     /// The value cannot be written as JSON.
-    #[error("write {} as JSON: {source}", path.display())]
+    #[error("cannot write {} as JSON: {source}", path.display())]
     Json {
         /// The file.
         path: PathBuf,
@@ -44,7 +44,7 @@ pub enum WriteError {
         source: serde_json::Error,
     },
     /// The results cannot be written as XML.
-    #[error("write {} as XML: {source}", path.display())]
+    #[error("cannot write {} as XML: {source}", path.display())]
     Xml {
         /// The file.
         path: PathBuf,
@@ -52,7 +52,7 @@ pub enum WriteError {
         source: quick_junit::SerializeError,
     },
     /// The link to the latest run cannot be created.
-    #[error("link {} to {}: {source}", link.display(), target.display())]
+    #[error("cannot link {} to {}: {source}", link.display(), target.display())]
     Link {
         /// The link.
         link: PathBuf,

@@ -39,13 +39,13 @@ pub struct LatencyPercentiles {
 #[derive(Debug, Error)]
 pub enum DecodeError {
     /// Not base64.
-    #[error("read histogram: character {position} is not base64")]
+    #[error("cannot read histogram: character {position} is not base64")]
     Base64 {
         /// Position of the character, from 0.
         position: usize,
     },
     /// Not the V2 format.
-    #[error("read histogram: {0:?}")]
+    #[error("cannot read histogram: {0:?}")]
     Format(hdrhistogram::serialization::DeserializeError),
 }
 

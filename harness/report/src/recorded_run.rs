@@ -21,7 +21,8 @@ pub enum ReadRunError {
     /// There is no `run.json`.
     #[error(
         "{} is not the folder of a run: it has no run.json\n\
-         hint: such as results/latest, results/<workload>-<faults>/<time>-<seed>, or NIGHT/runs/NAME/latest", folder.display()
+         hint: give a folder such as results/latest, results/<workload>-<faults>/<time>-<seed>, \
+         or SUITE-RUN/runs/NAME/latest", folder.display()
     )]
     NotARun {
         /// The folder.

@@ -33,7 +33,7 @@ pub(crate) fn judge(
         let reason = match facts.interrupted {
             true => "the run was stopped before the last heal",
             false if facts.proved.is_some() => "the run ended at its first failure",
-            false => "nothing had to be healed",
+            false => "there was no fault to heal",
         };
         return result(RecoveryOutcome::NotMeasured, format!("not measured: {reason}"));
     };
@@ -80,7 +80,7 @@ pub(crate) fn judge(
             format!("recovered at most {took}; {since}")
         }
         Some(last) if last.time > limit => format!(
-            "recovered between {} and {took}: the operations do not tell more; {since}",
+            "recovered between {} and {took}: the history allows no better estimate; {since}",
             words::duration(last.at_least)
         ),
         Some(_) => format!("recovered {took}; {since}"),
@@ -110,8 +110,10 @@ pub(crate) fn excuse_starved(
     }
     let reason = Some(load.starvation()?);
     recovery.outcome = RecoveryOutcome::NotMeasured;
-    let seen =
-        std::mem::replace(&mut recovery.summary, "not measured: the harness was starved".into());
+    let seen = std::mem::replace(
+        &mut recovery.summary,
+        "not measured: the harness was starved of CPU time".into(),
+    );
     Some(Check { reason, ..Check::new("starved", Verdict::Unknown, seen) })
 }
 
@@ -129,7 +131,9 @@ fn served_since(time: u64, operations: &[TimedOperation<'_>]) -> String {
         counts.iter().map(|(f, count)| format!("{} {f}", words::count(*count))).collect();
     let nodes: Vec<&str> = nodes.into_iter().map(|(_, node)| node).collect();
     match (counts.is_empty(), nodes.is_empty()) {
-        (true, _) => "only a probe shows that, and no operation of the workload".to_owned(),
+        (true, _) => {
+            "only a probe confirms the recovery, not an operation of the workload".to_owned()
+        }
         (false, true) => format!("since then {} succeeded", words::list(&counts)),
         (false, false) => {
             format!("since then {} succeeded, on {}", words::list(&counts), words::list(&nodes))

@@ -61,7 +61,7 @@ pub(crate) fn faults(run: &RunInfo, counts: &[FaultCounts], records: &[FaultReco
         counts => counts.iter().map(counts_text).collect::<Vec<_>>().join("; "),
     };
     if crate::disk_losses::took_nothing(records) {
-        summary += "; no power loss took any unsynced data";
+        summary += "; no power loss discarded any unsynced data";
     }
     let mut misses: Vec<Miss<'_>> = never.iter().map(|kind| never_acted(kind, records)).collect();
     // A step at an event tests one place, for which no other fault of its kind stands in.
@@ -168,7 +168,7 @@ pub(crate) fn exercised_under_fault(
             NAME,
             Verdict::Unknown,
             "no fault was active at any time".to_owned(),
-            Some("without an active fault the run says nothing about faults".to_owned()),
+            Some("no fault was active, so the run says nothing about fault tolerance".to_owned()),
         ));
     }
     // With `--faults all` or `--episodes` no single kind is required.
@@ -270,7 +270,7 @@ pub(crate) fn crash(run: &RunInfo, facts: &RunFacts, logs: Option<LogCounts>) ->
 /// Replaces the checks of a workload if there are none.
 pub(crate) fn nothing_judged() -> Check {
     let reason = "no checker was run on the history".to_owned();
-    check("history", Verdict::Unknown, "the history was not judged".to_owned(), Some(reason))
+    check("history", Verdict::Unknown, "the history was not checked".to_owned(), Some(reason))
 }
 
 fn check(name: &str, verdict: Verdict, summary: String, reason: Option<String>) -> Check {

@@ -9,7 +9,7 @@ use crate::words;
 /// Name of the file.
 pub const FILE: &str = "trace.json";
 /// The heading of [`Trace::losses`].
-pub const LOSSES: &str = "What the last power losses took";
+pub const LOSSES: &str = "Data lost in the last power losses";
 
 /// The content of the file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -125,8 +125,8 @@ impl Contrast {
     pub fn lists(&self) -> [(String, &[Row]); 2] {
         let Contrast { failing, good, .. } = self;
         [
-            (format!("Only in the failing futures ({failing} of {failing})"), &self.only_failing),
-            (format!("Only in the good futures ({good} of {good})"), &self.only_good),
+            (format!("Only in the failing branches ({failing} of {failing})"), &self.only_failing),
+            (format!("Only in the passing branches ({good} of {good})"), &self.only_good),
         ]
     }
 }

@@ -84,7 +84,7 @@ pub const WALL_START: u64 = 1_767_225_600_000_000_000;
 /// Always fails.
 #[cfg(not(target_arch = "x86_64"))]
 pub fn trace_world(_: WorldOptions, _: Setup) -> Result<(Outcome, NodeData), WorldError> {
-    Err(WorldError::Forbidden("sealed worlds need x86-64\nhint: --world real".to_owned()))
+    Err(WorldError::Forbidden("simulation needs x86-64\nhint: use --world real".to_owned()))
 }
 
 /// Changes nothing, because no world can run here.

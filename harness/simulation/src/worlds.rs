@@ -26,10 +26,10 @@ pub struct SimulateArgs {
     /// nodes and change at restarts; see `list setups`
     #[arg(long, default_value = "drawn", value_name = "SETUP")]
     pub setup: SetupSpec,
-    /// Plant a defect in the store; see `list bugs`
+    /// Plant a bug in the built-in store; see `list bugs`
     #[arg(long, value_name = "NAME")]
     pub bug: Option<String>,
-    /// Judge by the history of the clients only, not by Raft's invariants
+    /// Check only the clients' history, not Raft's invariants
     #[arg(long)]
     pub history_only: bool,
     /// Print the whole trace, of the first seed only
@@ -40,16 +40,16 @@ pub struct SimulateArgs {
 /// Options of `model-check`.
 #[derive(Debug, Args)]
 pub struct ModelCheckArgs {
-    /// Number of states after which an exploration ends
+    /// Maximum number of states to explore
     #[arg(long, default_value_t = 20_000_000)]
     pub states: usize,
-    /// Number of actions after which a path ends
+    /// Maximum number of actions on one path
     #[arg(long, default_value_t = 60)]
     pub depth: usize,
-    /// Time after which an exploration ends
+    /// Time limit of the exploration
     #[arg(long = "budget", alias = "time-limit", default_value = "10m", value_parser = duration, value_name = "TIME")]
     pub time_limit: Duration,
-    /// Plant a defect in the store; see `list bugs`
+    /// Plant a bug in the built-in store; see `list bugs`
     #[arg(long, value_name = "NAME")]
     pub bug: Option<String>,
 }

@@ -22,8 +22,8 @@ const NEW_FILE_HEADER: &str = "# Known defects that do not fail `hunt`, `suite` 
 /// The option that names the file.
 #[derive(Debug, Clone, Default, Args, Serialize, Deserialize)]
 pub(crate) struct AcceptedFile {
-    /// File with the accepted findings [default: accepted-findings.toml, in the working directory or
-    /// else beside the description]
+    /// File with the accepted findings [default: accepted-findings.toml, in the working directory or else
+    /// beside the adapter file]
     #[arg(long = "accepted", id = "accepted", value_name = "FILE")]
     pub(crate) path: Option<PathBuf>,
 }
@@ -110,8 +110,10 @@ impl AcceptedFile {
         let stored: AcceptedToml<T> =
             toml::from_str(text).map_err(|error| self.refusal(&error.to_string()))?;
         if stored.format != FORMAT {
-            return Err(self
-                .refusal(&format!("unknown format {}, this build reads {FORMAT}", stored.format)));
+            return Err(self.refusal(&format!(
+                "the file has format {}, but this version reads only format {FORMAT}",
+                stored.format
+            )));
         }
         Ok(stored.accepted)
     }
@@ -125,7 +127,7 @@ impl AcceptedFile {
             if let Some((finding, scenario)) = entry.released.clone().zip(entry.scenario.clone()) {
                 if !entry.failures.is_empty() || !entry.needs().is_empty() {
                     return Err(refused(
-                        "it has both the table `finding` and the fields that replace that table",
+                        "the entry has both the old table `finding` and the fields that replace it; keep only one of them",
                     ));
                 }
                 let finding = released::upgraded(finding, &scenario);
@@ -201,7 +203,7 @@ mod tests {
     fn an_entry_for_a_whole_check_is_refused_also_if_it_was_written_by_hand() {
         let folder = tempfile::tempdir().unwrap();
         let file = AcceptedFile { path: Some(folder.path().join(DEFAULT_FILE)) };
-        let refusal = "would cover every failure of the check linearizable";
+        let refusal = "would hide every failure of the check linearizable";
         assert!(
             file.write(Entry::example(&[], &[WHOLE]), None)
                 .unwrap_err()

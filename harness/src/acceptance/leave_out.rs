@@ -51,7 +51,7 @@ impl FromStr for LeftOut {
                 .map_err(|error| error.to_string()),
             Some(("setting", setting)) if setting.contains('=') => Ok(LeftOut::Setting(setting)),
             _ => Err(format!(
-                "{text:?} is none of operation:NAME, workload:NAME, fault:NAME and setting:NAME=VALUE"
+                "{text:?} is not valid; expected operation:NAME, workload:NAME, fault:NAME or setting:NAME=VALUE"
             )),
         }
     }

@@ -217,7 +217,10 @@ impl Entry {
         constant: &BTreeMap<String, String>,
     ) -> Option<String> {
         if self.system != system {
-            return Some(format!("it is for the system {}, and this is {system}", self.system));
+            return Some(format!(
+                "the entry is for the system {}, but the tested system is {system}",
+                self.system
+            ));
         }
         let names =
             |name: &str| self.settings.iter().any(|own| FaultsAndSettings::name_of(own) == name);
@@ -227,7 +230,7 @@ impl Entry {
             .map(|(name, value)| format!("{name}={value}"));
         named
             .find(|setting| !self.settings.contains(setting))
-            .map(|setting| format!("these runs have {setting}"))
+            .map(|setting| format!("these runs have the setting {setting}"))
     }
 
     /// A warning for the user if the entry is so unspecific that it would also suppress failures of
@@ -240,14 +243,14 @@ impl Entry {
             self.failures.iter().find(is_silent).and_then(|crash| crash.ended.as_ref())
         {
             return Some(format!(
-                "it is wide: it accepts every silent crash with {ended}; let the node print a stack trace"
+                "the entry is broad: it accepts every silent crash with {ended}; make the node print a stack trace to narrow it"
             ));
         }
         let whole = self.failures.iter().find(|failure| failure.is_whole_check());
         if let Some(whole) = whole.filter(|_| self.released.is_none() && self.leave_out.is_empty())
         {
             return Some(format!(
-                "it is wide: in runs with {} it accepts “{whole}”, whatever the defect; `leave-out` avoids that",
+                "the entry is broad: in runs with {} it accepts “{whole}”, whatever the defect; set `leave-out` to avoid the trigger instead",
                 self.needs()
             ));
         }
@@ -260,7 +263,7 @@ impl Entry {
         };
         (self.released.is_some() && self.failures.iter().any(is_wide)).then(|| {
             let link = command_line::quoted(self.issue.as_ref());
-            format!("this entry of an earlier release is too wide, and may hide other defects; `{} accept {link}` narrows it", program::command())
+            format!("this entry was written by an earlier release, is too broad, and may hide other defects; `{} accept {link}` narrows it", program::command())
         })
     }
 
@@ -292,7 +295,8 @@ impl Entry {
         {
             None => Ok(()),
             Some(failure) => Err(format!(
-                "it needs no fault and no setting, so it would cover every failure of the check {}\n\
+                "the finding needs no fault and no setting, so accepting it would hide every \
+                 failure of the check {}\n\
                  hint: leave its trigger out of the search, such as with --leave-out operation:cas",
                 output::one_line(&failure.check)
             )),
@@ -409,14 +413,16 @@ pub(crate) fn documented(description: &Adapter) -> Result<Vec<Entry>, BadUsage> 
         let entry: Entry =
             table.clone().try_into().map_err(|error: toml::de::Error| error.to_string())?;
         if !entry.system.is_empty() || entry.scenario.is_some() || entry.released.is_some() {
-            return Err("it cannot have `system`, `scenario` or `finding`".to_owned());
+            return Err(
+                "this entry cannot have the fields `system`, `scenario` or `finding`".to_owned()
+            );
         }
         let is_declared = |setting: &&String| {
             setting.starts_with("--")
                 || systems::Settings::parse(setting, description.settings()).is_ok()
         };
         if let Some(setting) = entry.settings.iter().find(|setting| !is_declared(setting)) {
-            return Err(format!("the description has no setting {setting}"));
+            return Err(format!("the adapter file has no setting {setting}"));
         }
         let entry = Entry {
             system: description.name().to_owned(),

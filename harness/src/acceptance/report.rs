@@ -26,7 +26,7 @@ impl EntryReport {
     /// `mismatch` is the reason why the entry cannot apply to any run of the campaign, if there is one.
     pub(crate) fn new(entry: &Entry, mismatch: Option<String>) -> EntryReport {
         let remark = mismatch
-            .map(|reason| format!("it does not apply: {reason}"))
+            .map(|reason| format!("the entry does not apply: {reason}"))
             .or_else(|| entry.too_wide_warning());
         EntryReport { remarks: Vec::from_iter(remark), ..EntryReport::empty(entry.label()) }
     }

@@ -25,14 +25,14 @@ pub(super) const COMMANDS: &[CommandGroup] = &[
         names: &["run", "hunt", "suite", "crash-points", "exec", "sealed-check"],
     },
     CommandGroup {
-        heading: "Work on a failure",
+        heading: "Investigate a failure",
         names: &["shrink", "why", "trace", "replay", "debug", "accept", "confirm"],
     },
     CommandGroup {
         heading: "Manage results",
         names: &["serve", "compare", "report", "merge", "site", "prune"],
     },
-    CommandGroup { heading: "Judge histories", names: &["check", "watch", "convert", "verify"] },
+    CommandGroup { heading: "Check histories", names: &["check", "watch", "convert", "verify"] },
     CommandGroup { heading: "Other commands", names: &["known-anomalies", "completions"] },
     CommandGroup {
         heading: OWN_WORK,
@@ -158,11 +158,11 @@ pub(crate) fn lay_out_program(program: Command) -> Command {
 pub(crate) fn lay_out_run(run: Command) -> Command {
     let examples = examples(&run, &RUN_EXAMPLES);
     with_grouped_options(run)
-        .about("Run a workload under faults, and judge the history")
+        .about("Run a workload under faults, and check the history")
         .long_about(
-            "Run a workload under faults, and judge the history\n\n\
-             Exit codes: 0 valid, 1 invalid, 2 unknown, 3 not recovered in time, 254 bad \
-             usage, 255 harness failure, 130 stopped twice.",
+            "Run a workload under faults, and check the history\n\
+             \nExit codes: 0 valid, 1 invalid, 2 unknown, 3 not recovered in time, 254 bad usage, \
+             255 harness failure, 130 stopped twice.",
         )
         .after_help(examples)
 }

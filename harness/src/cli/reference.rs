@@ -6,8 +6,8 @@ use super::help;
 
 const INTRODUCTION: &str = "# Commands and options
 
-This page is made from the help; `breakwater COMMAND --help` prints the same.
-In a checkout, `breakwater` is `cargo run -p harness --`. Without a command the program makes a run, as `run` does.
+This page is generated from the help; `breakwater COMMAND --help` prints the same.
+In a checkout, `breakwater` is `cargo run -p harness --`. Without a command the program runs one test, as `run` does.
 [Exit codes](runs.md#exit-codes) are the same for all commands but `confirm`.
 ";
 

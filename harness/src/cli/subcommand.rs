@@ -18,9 +18,9 @@ use crate::usage::bad_usage;
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Subcommand {
-    /// Judge a recorded history; needs no cluster
+    /// Check a recorded history; needs no cluster
     Check(Box<CheckArgs>),
-    /// Judge a history while it is being written
+    /// Check a history while it is being written
     ///
     /// Prints each violation once.
     Watch(Box<WatchArgs>),
@@ -28,11 +28,11 @@ pub(super) enum Subcommand {
     Convert(ConvertArgs),
     /// Verify the evidence of `check --evidence` with independent code
     Verify(VerifyArgs),
-    /// Judge a recorded run again and rewrite its report
+    /// Check a recorded run again and rewrite its report
     Report(report::ReportArgs),
     /// Compare the latency, throughput and availability of runs
     ///
-    /// Takes two runs, folders of runs or nights, and compares their failover and recovery too.
+    /// Takes two runs, folders of runs or suite runs, and compares their failover and recovery too.
     Compare(compare::CompareSpec),
     /// Show all runs in a browser, on this machine only
     Serve(serve::ServeArgs),
@@ -42,7 +42,7 @@ pub(super) enum Subcommand {
     Shrink(ShrinkSpec),
     /// Find the moment after which a violation could not be avoided
     ///
-    /// Takes an invalid run in a sealed world.
+    /// Takes an invalid simulated run.
     Why(WhySpec),
     /// Record a finding as a known bug, so that it no longer fails CI
     ///
@@ -50,10 +50,10 @@ pub(super) enum Subcommand {
     Accept(accept::AcceptArgs),
     /// Test whether a finding is fixed, with enough runs to rule out luck
     ///
-    /// Exits with 0 if it is, with 1 if it is still there, and with 125 if the programs cannot be
+    /// Exits with 0 if it is fixed, with 1 if it is still there, and with 125 if the programs cannot be
     /// tested, as `git bisect run` expects.
     Confirm(confirm::ConfirmArgs),
-    /// Crash a simulated (sealed) run at every moment that matters for durability
+    /// Crash a simulated run at every moment that matters for durability
     ///
     /// Reports the crashes that lose data.
     CrashPoints(CrashPointsSpec),
@@ -64,11 +64,11 @@ pub(super) enum Subcommand {
     Exec(exec::ExecArgs),
     /// List workloads, faults, systems, models, scenarios and more
     List(list::ListArgs),
-    /// Test this machine, or each part of the description of a system
+    /// Test this machine, or each part of an adapter file
     ///
-    /// Without --adapter and --system: tests what this machine allows, and prints how to enable what
-    /// is missing. With one of them: tries each part of the description on a small cluster, and
-    /// exits with 1 if one fails.
+    /// Without --adapter and --system: tests what this machine allows, and prints how to enable what is
+    /// missing. With one of them: tries each part of the adapter file on a small cluster, and exits with
+    /// 1 if one fails.
     Doctor(doctor::DoctorArgs),
     /// Run a fixed list of tests, and write one page about all of them
     Suite(SuiteSpec),
@@ -81,7 +81,7 @@ pub(super) enum Subcommand {
     Hunt(Box<hunt::HuntArgs>),
     /// Compare the availability of systems under partial network partitions
     Partial(partial::PartialSpec),
-    /// Check that your system is deterministic in simulation (--world sealed)
+    /// Check that your system is deterministic in simulation (--world simulated)
     ///
     /// Compares pairs of runs with the same seed; see docs/concepts/sealed.md
     SealedCheck(sealed_check::SealedCheckArgs),
@@ -100,11 +100,11 @@ pub(super) enum Subcommand {
     #[cfg(all(debug_assertions, feature = "planted-bugs"))]
     #[command(hide = true)]
     BenchHunt(crate::search::benchmark::BenchmarkSpec),
-    /// Be a node of the store
+    /// Run as a node of the built-in store
     #[cfg(feature = "store")]
     #[command(hide = true)]
     Node(Box<server::cli::ServeArgs>),
-    /// Be a node of the small store on OmniPaxos
+    /// Run as a node of the small store on OmniPaxos
     #[cfg(feature = "store")]
     #[command(hide = true)]
     OmnipaxosNode(omnipaxos_store::NodeArgs),
@@ -117,13 +117,13 @@ pub(super) enum Subcommand {
     Site(site::SiteArgs),
     /// Remove old results of suites and searches
     Prune(prune::PruneArgs),
-    /// Repeat a sealed run up to a time or a function, and open gdb there
+    /// Repeat a simulated run up to a time or a function, and open gdb there
     Debug(debug::DebugArgs),
-    /// Replay a sealed run, and add diagrams of its nodes and a pcap file to its report
+    /// Replay a simulated run, and add diagrams of its nodes and a pcap file to its report
     Trace(trace::TraceArgs),
-    /// Write a description, a client and a small server to start from
+    /// Write an adapter file, a client and a small server to start from
     Init(init::InitArgs),
-    /// Print the description of a built-in system, to copy and change
+    /// Print the adapter file of a built-in system, to copy and change
     Describe(describe::DescribeArgs),
     /// Print the script that completes commands in a shell
     ///

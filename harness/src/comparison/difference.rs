@@ -21,7 +21,7 @@ const REPETITIONS_MIN: usize = 1_000;
 const STEPS_MAX: usize = 60_000_000;
 
 /// The caveat of a loss of availability that the runs neither prove nor rule out.
-const MAY_SERVE_LESS: &str = "only more runs can tell how much less B serves";
+const MAY_SERVE_LESS: &str = "more runs are needed to tell how much lower B's availability is";
 
 /// The comparison of two groups of runs.
 #[derive(Debug, Clone, Serialize)]
@@ -225,7 +225,7 @@ pub fn compare_groups(a: &Group, b: &Group) -> Comparison {
 fn side(group: &Group) -> RunGroup {
     let mut verdicts = BTreeMap::new();
     for run in &group.runs {
-        let word = run.verdict.map_or("not judged", verdict_word).to_lowercase();
+        let word = run.verdict.map_or("not checked", verdict_word).to_lowercase();
         *verdicts.entry(word).or_insert(0) += 1;
     }
     let blocks = group.runs.iter().flat_map(|run| &run.blocks);
@@ -322,19 +322,18 @@ fn difference(unit: Unit, change: Estimate) -> Difference {
 fn method(a: &Group, b: &Group) -> String {
     let runs = match (a.runs.len(), b.runs.len()) {
         (1, _) | (_, 1) => {
-            "One run on a side only shows how that run varies in itself: before a change is judged \
-            by it, make several runs of each, in turn, and compare the folders."
+            "A single run per side shows only the variation within that run. Before you rely on \
+             the result, make several interleaved runs of A and B, and compare their folders."
         }
-        _ => "Runs are sampled first, and then the blocks of each.",
+        _ => "The bootstrap resamples runs first, and then blocks of time within each run.",
     };
     format!(
-        "Intervals hold the middle {:.0} % of up to {REPETITIONS_MAX} repetitions in which \
-        blocks of {} s are resampled with replacement (bootstrap). {runs} With so many \
-        measures some intervals miss \"no change\" by chance: a difference is named only if, of \
-        all that are named, no more than {:.0} % are expected to be chance (Benjamini and Hochberg \
-        1995). Failover, recovery and the longest time without a success, which counts writes \
-        only, are means. Only the medians decide on a regression, by the rule in \
-         docs/reference/suites.md.",
+        "Intervals hold the middle {:.0} % of up to {REPETITIONS_MAX} repetitions in which blocks \
+         of {} s are resampled with replacement (bootstrap). {runs} With so many metrics some \
+         intervals miss \"no change\" by chance: differences are reported so that no more than \
+         {:.0} % of them are expected to be due to chance (Benjamini and Hochberg 1995). \
+         Failover, recovery and the longest time without a success, which counts writes only, are \
+         means. Only the medians decide on a regression, by the rule in docs/reference/suites.md.",
         CONFIDENCE * 100.0,
         BLOCK / 1_000_000_000,
         (1.0 - CONFIDENCE) * 100.0
@@ -504,7 +503,7 @@ pub(super) mod tests {
     fn options_that_differ_are_told() {
         let comparison = compare_groups(&group("a", &[10], "250"), &group("b", &[10], "500"));
         assert_eq!(comparison.unlike, ["rate: 250 in A, 500 in B"]);
-        assert!(comparison.method.contains("several runs of each"));
+        assert!(comparison.method.contains("several interleaved runs"));
     }
 
     #[test]

@@ -11,7 +11,8 @@ use super::series::{Kind, SAMPLES_MIN, Series};
 use super::turns::{Pairs, Turns};
 
 const METHOD: &str = "Each value is the median of a case's samples: one for each fault, for each \
-    slice of quiet time, or for each run. A difference is named by the rule for regressions in docs/reference/suites.md.";
+                      slice of fault-free time, or for each run. A difference is reported \
+                      according to the rule for regressions in docs/reference/suites.md.";
 
 /// One side of the comparison.
 pub(crate) struct NightFigures {
@@ -93,7 +94,7 @@ pub(super) fn rows_of_case(
                     && in_b.is_worse_than(in_a, Conditions { is_in_turns: true, ..conditions }) =>
             {
                 row.difference = Difference::Worse;
-                row.caveat = Some("only runs in turns decide a change of this size");
+                row.caveat = Some("a change this small needs interleaved runs to be confirmed");
             }
             _ => {}
         }

@@ -19,7 +19,7 @@ pub fn render(comparison: &Comparison) -> String {
     let measured = comparison.measured();
     let headline = match (better, worse) {
         _ if !comparison.has_evidence() => "Too little data to compare".to_owned(),
-        (0, 0) => format!("No difference seen in {measured} of {} measures", comparison.rows.len()),
+        (0, 0) => format!("No difference seen in {measured} of {} metrics", comparison.rows.len()),
         (better, 0) => format!("B is better in {better} of {}", comparison.rows.len()),
         (0, worse) => format!("B is worse in {worse} of {}", comparison.rows.len()),
         (better, worse) => format!("B is better in {better}, worse in {worse}"),
@@ -73,7 +73,7 @@ fn table(comparison: &Comparison) -> Markup {
     html! {
         table.numbers.measures {
             thead { tr {
-                th { "Measure" } th.word { "What it says" } th.word { "Change, with its interval" }
+                th { "Measure" } th.word { "Interpretation" } th.word { "Change, with its confidence interval" }
                 th { "Change" } th { "A" } th { "B" }
             } }
             tbody {

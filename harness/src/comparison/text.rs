@@ -43,9 +43,9 @@ pub(crate) fn render(comparison: &Comparison) -> String {
     if comparison.regressions() > 0 {
         text.push('\n');
     } else if comparison.needs_turns() {
-        text.push_str(&format!("\nB is slower, but the machine may be the cause\nhint: run A and B in turns, {PAIRS_MIN} to {PAIRS_MAX} times each; `suite --last-good` does that\n"));
+        text.push_str(&format!("\nB is slower, but the machine may be the cause\nhint: interleave runs of A and B, {PAIRS_MIN} to {PAIRS_MAX} times each; `suite --last-good` does that\n"));
     } else if comparison.has_evidence() && !comparison.may_serve_less() {
-        text.push_str("\nno figure has regressed\n");
+        text.push_str("\nno metric has regressed\n");
     }
     if !comparison.has_evidence() {
         text.push_str("\nunknown: too little data to compare\n");
@@ -78,7 +78,7 @@ fn cells(row: &Row) -> [String; 5] {
 pub(super) fn conclusion(row: &Row) -> String {
     let sign = row.difference.sign();
     match (row.difference, row.caveat) {
-        (Difference::NotMeasured, Some(caveat)) => format!("{sign} not judged: {caveat}"),
+        (Difference::NotMeasured, Some(caveat)) => format!("{sign} not evaluated: {caveat}"),
         (difference, Some(caveat)) => format!("{sign} {}, but {caveat}", difference.words()),
         (difference, None) => format!("{sign} {}", difference.words()),
     }

@@ -56,18 +56,18 @@ const NEVER: u64 = u64::MAX;
 /// Options of `crash-points`.
 #[derive(Debug, Args)]
 pub(crate) struct CrashPointsSpec {
-    /// The folder of a short run in a sealed world; it must be valid, and keeps its own faults
+    /// The folder of a short, valid simulated run; its own faults are kept
     pub(crate) run: PathBuf,
-    /// The crash
+    /// The kind of crash
     #[arg(long, value_enum, default_value_t = CrashKind::PowerLoss)]
     pub(crate) crash: CrashKind,
     /// The nodes that crash
     #[arg(long = "scope", alias = "nodes", value_name = "SCOPE", value_enum, default_value_t = Crashing::All)]
     pub(crate) scope: Crashing,
-    /// Time limit; the moments that are tried first are spread over the run
+    /// Time limit; the crash points that are tried first are spread over the run
     #[arg(long, default_value = "10m", value_parser = duration, value_name = "TIME")]
     pub(crate) budget: Duration,
-    /// Number of failed moments after which the search ends
+    /// Stop after this many crash points have failed
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) findings: u32,
     /// The way in which its runs are made.
@@ -105,7 +105,7 @@ impl CrashKind {
 pub enum Crashing {
     /// All of them.
     All,
-    /// The one of the event.
+    /// The node on which the event happened.
     One,
 }
 
@@ -135,7 +135,7 @@ impl Search {
             seed: Some(StepSeed(moment.number)),
         });
         spec.observe = observe;
-        let about = format!("A {} at an exact moment: {moment}.", self.fault);
+        let about = format!("A {} at an exact crash point: {moment}.", self.fault);
         let written = through_scenario(&spec, about, &self.folder.join(RUNS).join(&slot))?;
         Ok(Job {
             keeps_order: true,
@@ -163,7 +163,7 @@ impl Search {
         let count =
             |fits: fn(Kind) -> bool| events.iter().filter(|event| fits(event.kind)).count() as u64;
         output::note(&format!(
-            "{}, {}, {} and {} in the run: {} moments",
+            "{}, {}, {} and {} in the run: {} crash points",
             counted(count(|kind| kind == Kind::Sync), "sync"),
             counted(count(|kind| kind.is_of_file() && kind != Kind::Sync), "other file operation"),
             counted(count(|kind| kind == Kind::Message), "message"),
@@ -188,7 +188,7 @@ impl Search {
         let observation = Observation { functions_from: Some(NEVER), ..Observation::default() };
         let Job { spec, slot, .. } = self.job(&never, Some(observation))?;
         let request = Request::new(spec.clone(), &self.folder.join(RUNS).join(slot));
-        let Some(run) = Pool::new(runs, 1).one((), request).context("make a run")? else {
+        let Some(run) = Pool::new(runs, 1).one((), request).context("cannot start a run")? else {
             return Ok(None);
         };
         ensure!(!matches!(run.exit, Exit::BadUsage | Exit::HarnessFailure), run.no_results_error());
@@ -211,12 +211,12 @@ impl Search {
             // The run shows which refused system calls the system tolerates.
             RunStatus::Valid => driver.record(vec![outcome]),
             RunStatus::Failed => bail!(BadUsage(format!(
-                "the run is {evidence} without a crash\nhint: `{} shrink` for such runs",
+                "the run is {evidence} without a crash\nhint: `{} shrink` reduces a run that already fails",
                 program::command()
             ))),
             _ => {
                 relative_paths::print(&format!(
-                    "no moment was tried: the run is {evidence} without a crash\n"
+                    "no crash point was tried: the run is {evidence} without a crash\n"
                 ));
                 return Ok(None);
             }

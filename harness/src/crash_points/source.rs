@@ -130,7 +130,7 @@ impl<'a> Moments<'a> {
         let [runs, all, valid, undecided] =
             [runs, self.all.len() as u64, valid, unknown + errors].map(words::count);
         let tried =
-            format!("{runs} of {all} moments in {}", words::duration(took.as_nanos() as u64));
+            format!("{runs} of {all} crash points in {}", words::duration(took.as_nanos() as u64));
         let totals = format!("Tried {tried}: {valid} valid, {undecided} undecided.");
         let title = format!("Crash points: {}", evaluation.verdict_word());
         evaluation.markdown(&title, &totals, "".as_ref()).publish(folder)?;

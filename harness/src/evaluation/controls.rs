@@ -48,7 +48,8 @@ pub(super) fn describe_passed(controls: &[&Control]) -> Vec<String> {
     let (templates, others): (Vec<_>, Vec<_>) =
         passed.partition(|it| matches!(it.observed, Observed::OfTemplate { .. }));
     let names = Vec::from_iter(others.into_iter().map(name));
-    let of_others = (!names.is_empty()).then(|| format!("passed with {}", words::list(&names)));
+    let of_others = (!names.is_empty())
+        .then(|| format!("negative controls passed with {}", words::list(&names)));
     templates.iter().map(|it| format!("{}: {}", name(it), it.sentence())).chain(of_others).collect()
 }
 
@@ -67,7 +68,11 @@ pub(crate) fn has_passed(control: &Control) -> bool {
 
 /// For example `the control of register was unnoticed: ...`.
 pub(crate) fn title(control: &Control) -> String {
-    output::one_line(&format!("the control of {} was {}", name(control), control.sentence()))
+    output::one_line(&format!(
+        "the negative control of {} was {}",
+        name(control),
+        control.sentence()
+    ))
 }
 
 fn name(Control { workload, setting, .. }: &Control) -> String {

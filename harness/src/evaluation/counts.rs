@@ -274,13 +274,16 @@ impl RunCounts {
             RunStatus::Valid => (&mut self.valid, None),
             RunStatus::MaskedByAcceptedFailure(_) => (&mut self.masked, None),
             RunStatus::HarnessError(_) | RunStatus::BadUsage(_) => {
-                (&mut self.errors, Some(("could not be made".to_owned(), run.error.clone())))
+                (&mut self.errors, Some(("could not be run".to_owned(), run.error.clone())))
             }
             RunStatus::NothingTested(reason) => {
                 let check = run.evidence.inconclusive.first().map_or("", |it| &it.check);
                 (
                     &mut self.unknown,
-                    Some((format!("counted for nothing, by the check {check}"), reason.clone())),
+                    Some((
+                        format!("gave an inconclusive result (check `{check}`)"),
+                        reason.clone(),
+                    )),
                 )
             }
             RunStatus::Undecided(reason) => {

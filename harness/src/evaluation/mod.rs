@@ -135,7 +135,7 @@ pub(crate) fn evaluate(
         items.push(Item { detail: Some(hint.to_owned()), ..Item::inconclusive(title) });
     }
     if !facts.is_finished {
-        let title = "it ended before it had done its work".to_owned();
+        let title = "the command ended before all its runs were done".to_owned();
         items.push(Item::new(ItemKind::Unfinished, Exit::Unknown, title));
     }
 
@@ -149,8 +149,8 @@ pub(crate) fn evaluate(
     // 9. At least one run must be valid.
     if items.is_empty() && !counts.has_valid_run() {
         let title = match counts.valid == 0 && (counts.masked > 0 || !findings.is_empty()) {
-            true => "accepted failures have left no valid run",
-            false => "no run was judged",
+            true => "no run was valid, because accepted failures occurred in all of them",
+            false => "no run produced a verdict",
         };
         items.push(Item::inconclusive(title.to_owned()));
     }

@@ -79,7 +79,7 @@ impl Request {
 // No doc comment, which clap would take as the help of the whole command.
 #[derive(Debug, Clone, Default, clap::Args, Serialize, Deserialize)]
 pub(crate) struct Waivers {
-    /// Pass without these parts, separated by commas; a result with exit code 2 names them
+    /// Requirements to waive, separated by commas; a result with exit code 2 names the unmet ones
     #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = parse_waiver)]
     pub(crate) waive: Vec<String>,
 }
@@ -140,7 +140,7 @@ impl Untested {
         for Item { title, detail, .. } in self.unsupported() {
             let text = format!("{title}\n{}", detail.unwrap_or_default());
             if is_shard {
-                return Err(BadUsage(format!("a shard must have all its faults, but {text}")));
+                return Err(BadUsage(format!("each shard must test all its faults, but {text}")));
             }
             platform::output::note(&format!("warning: this test cannot pass: {text}"));
         }
@@ -180,7 +180,8 @@ impl Untested {
 
     /// An item if nothing shows that a compose application's own load has reached the system.
     pub(super) fn load_without_effect(&self, observed: &Observations) -> Option<Item> {
-        let title = "no `sometimes` assertion was ever true, so the load may never have arrived";
+        let title =
+            "no `sometimes` assertion was ever true, so the load may never have reached the system";
         let item = self.unless_waived(
             "sometimes",
             title.to_owned(),
@@ -192,9 +193,9 @@ impl Untested {
     /// An item for each limit in the adapter file for which no run of a search had enough data.
     pub(super) fn unchecked_limits(&self, observed: &Observations) -> Vec<Item> {
         let unchecked = observed.checked_limits.iter().filter(|(_, is_checked)| !**is_checked);
-        let remedy = "a run with --limit names the reason";
+        let remedy = "run one test with --limit to see the reason";
         let item = |(limit, _)| {
-            self.unless_waived("limits", format!("no run decided the limit `{limit}`"), remedy)
+            self.unless_waived("limits", format!("no run could check the limit `{limit}`"), remedy)
         };
         unchecked.filter_map(item).collect()
     }
@@ -203,15 +204,17 @@ impl Untested {
     pub(super) fn ineffective_fault(&self, kind: &str, reason: &str) -> Option<Item> {
         self.unless_waived(
             kind,
-            format!("{kind} never acted: {reason}"),
+            format!("{kind} never took effect: {reason}"),
             "remove that cause, or allow more runs",
         )
     }
 
     /// An item with exit code 2 whose hint names `waiver`. `None` if the user passed that to `--waive`.
     pub(super) fn unless_waived(&self, waiver: &str, title: String, remedy: &str) -> Option<Item> {
-        let hint =
-            format!("hint: {remedy}; or pass without it: --waive {}", quoted(waiver.as_ref()));
+        let hint = format!(
+            "hint: {remedy}; or waive this requirement: --waive {}",
+            quoted(waiver.as_ref())
+        );
         (!self.waived.contains(waiver))
             .then(|| Item { detail: Some(hint), ..Item::inconclusive(title) })
     }

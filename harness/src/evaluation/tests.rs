@@ -73,7 +73,7 @@ fn each_kind_of_run_gives_its_exit_code_and_items_in_a_suite_and_in_a_search() {
     let untested = |check| inconclusive(InconclusiveKind::NothingTested, check);
     let undecided = || inconclusive(InconclusiveKind::Undecided, "recovery");
     let table: [(Vec<RunOutcome>, i32, &[&str]); 17] = [
-        (vec![], 2, &["no run was judged"]),
+        (vec![], 2, &["no run produced a verdict"]),
         (vec![valid()], 0, &[]),
         (vec![run(&[PANIC]), valid(), valid()], 1, &["vanished"]),
         (vec![run(&[PANIC, LOST]), run(&[PANIC, LOST])], 1, &["Lost write", "vanished"]),

@@ -12,11 +12,11 @@ use super::folder::{CampaignFolder, CreationOrder, FolderLock};
 /// The results that are kept.
 #[derive(Debug, Args)]
 pub(crate) struct Retention {
-    /// Keep the newest so many results of each suite, and searches of each system, with all their
+    /// Number of newest suite runs to keep for each suite, and searches for each system, with all their
     /// failed runs
     #[arg(long, default_value = "30", value_name = "NUMBER")]
     pub(crate) keep: NonZeroUsize,
-    /// Keep the files of valid runs in the newest so many results of each suite
+    /// Number of newest suite runs, for each suite, that keep the files of their valid runs
     #[arg(long, default_value_t = 2, value_name = "NUMBER")]
     pub(crate) keep_valid: usize,
 }
@@ -42,7 +42,10 @@ impl Pruned {
     ) -> anyhow::Result<bool> {
         let Ok(_lock) = FolderLock::take(&campaign.path) else { return Ok(false) };
         if !campaign.remove(is_own)? {
-            output::note(&format!("{} keeps the files that are yours", campaign.path.display()));
+            output::note(&format!(
+                "{} was not removed, because it contains your own files",
+                campaign.path.display()
+            ));
         }
         self.nights += 1;
         Ok(true)

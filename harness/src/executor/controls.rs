@@ -92,13 +92,17 @@ impl Control {
     pub(crate) fn sentence(&self) -> String {
         match &self.observed {
             Observed::Noticed { verdict } => {
-                format!("fails without the nodes; without their data it is {verdict}")
+                format!("fails without the nodes, as it should; without their data it is {verdict}")
             }
-            Observed::OutageOnly { reason } => format!("fails without the nodes; {reason}"),
+            Observed::OutageOnly { reason } => {
+                format!("fails without the nodes, as it should; {reason}")
+            }
             Observed::OfTemplate { sentence, .. } => sentence.clone(),
-            Observed::Missing => "missing: no test command runs apart from the servers".to_owned(),
+            Observed::Missing => {
+                "missing: no test command runs in a separate service from the servers".to_owned()
+            }
             Observed::Unnoticed { reason, .. } => format!("unnoticed: {reason}"),
-            Observed::NotMade { reason, .. } => format!("not made: {reason}"),
+            Observed::NotMade { reason, .. } => format!("not run: {reason}"),
         }
     }
 

@@ -19,7 +19,7 @@ pub(crate) fn groups(results: &Path) -> Result<Vec<String>, BadUsage> {
 /// The usage error for a folder `results` that contains no campaign.
 pub(crate) fn no_results(results: &Path) -> BadUsage {
     BadUsage(format!(
-        "{} has no results of a suite or a search\nhint: name the folder that was their --out",
+        "{} has no results of a suite or a search\nhint: give the folder that you passed to `suite` or `hunt` as --out",
         results.display()
     ))
 }
@@ -41,7 +41,7 @@ pub(crate) fn entries(
         paths.sort();
         Ok(paths)
     };
-    read().with_context(|| format!("read {}", folder.display()))
+    read().with_context(|| format!("cannot read {}", folder.display()))
 }
 
 /// All files in `folder` and in its subfolders, down to `depth` levels.
@@ -58,7 +58,7 @@ pub(crate) fn files_below(folder: &Path, depth: usize) -> anyhow::Result<Vec<Pat
 /// The sum of the sizes of `files`, in bytes.
 pub(crate) fn total_size(files: &[PathBuf]) -> anyhow::Result<u64> {
     let size = |file: &PathBuf| {
-        Ok(fs::metadata(file).with_context(|| format!("read {}", file.display()))?.len())
+        Ok(fs::metadata(file).with_context(|| format!("cannot read {}", file.display()))?.len())
     };
     files.iter().map(size).sum()
 }
@@ -71,14 +71,14 @@ pub(crate) fn is_below(path: &str) -> bool {
 }
 
 pub(crate) fn create_folder(folder: &Path) -> anyhow::Result<()> {
-    fs::create_dir_all(folder).with_context(|| format!("create {}", folder.display()))
+    fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))
 }
 
 /// Removes a folder with its content, if it exists.
 pub(crate) fn remove_folder(folder: &Path) -> anyhow::Result<()> {
     match fs::remove_dir_all(folder) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        result => result.with_context(|| format!("remove {}", folder.display())),
+        result => result.with_context(|| format!("cannot remove {}", folder.display())),
     }
 }
 
@@ -87,7 +87,7 @@ pub(crate) fn copy_file(file: &Path, from: &Path, to: &Path) -> anyhow::Result<(
     let copy = to.join(file.strip_prefix(from)?);
     create_folder(copy.parent().unwrap_or(to))?;
     fs::copy(file, &copy)
-        .with_context(|| format!("copy {} to {}", file.display(), copy.display()))?;
+        .with_context(|| format!("cannot copy {} to {}", file.display(), copy.display()))?;
     Ok(())
 }
 
@@ -103,6 +103,6 @@ pub(crate) fn empty_folder(folder: &Path) -> io::Result<()> {
 pub(crate) fn remove_file(file: &Path) -> anyhow::Result<()> {
     match fs::remove_file(file) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        result => result.with_context(|| format!("remove {}", file.display())),
+        result => result.with_context(|| format!("cannot remove {}", file.display())),
     }
 }

@@ -88,8 +88,8 @@ pub(crate) struct CampaignFolder {
 impl CampaignFolders {
     pub(crate) fn new(out: &Path, group: &str) -> anyhow::Result<CampaignFolders> {
         let root = out.join(group);
-        let root =
-            std::path::absolute(&root).with_context(|| format!("find {}", root.display()))?;
+        let root = std::path::absolute(&root)
+            .with_context(|| format!("cannot find {}", root.display()))?;
         Ok(CampaignFolders { root })
     }
 
@@ -138,13 +138,16 @@ impl CampaignFolders {
             match fs::create_dir(&campaign.path) {
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => continue,
                 created => {
-                    created.with_context(|| format!("create {}", campaign.path.display()))?
+                    created.with_context(|| format!("cannot create {}", campaign.path.display()))?
                 }
             }
             files::write_json(&campaign.path.join(CREATED), &Created { time })?;
             return Ok(campaign);
         }
-        anyhow::bail!("create a folder in {}: all names for {date} are taken", self.root.display())
+        anyhow::bail!(
+            "cannot create a folder in {}: all names for {date} are taken",
+            self.root.display()
+        )
     }
 }
 
@@ -207,7 +210,7 @@ impl FolderLock {
             File::open(folder).map_err(|error| BadUsage(format!("open {shown}: {error}")))?;
         match opened.try_lock() {
             Err(TryLockError::WouldBlock) => {
-                Err(BadUsage(format!("another process is running in {shown}")))
+                Err(BadUsage(format!("another process is already writing results to {shown}")))
             }
             // Some shared file systems have no locks.
             Ok(()) | Err(TryLockError::Error(_)) => Ok(FolderLock { _folder: opened }),

@@ -151,7 +151,7 @@ fn finish(root: &Path, running: Running, mut run: ChildRun) -> EndedJob {
         && is_cut_off
         && let Err(error) = spin::record_hang(folder, sentence, time)
     {
-        platform::output::note(&format!("warning: the hang of a run is not recorded: {error}"));
+        platform::output::note(&format!("warning: cannot record that a run hung: {error}"));
     }
     if let Some(folder) = run.folder.as_deref().filter(|folder| is_cut_off && has_load(folder))
         && let Ok(recorded) = RecordedRun::read(folder)
@@ -165,10 +165,10 @@ fn finish(root: &Path, running: Running, mut run: ChildRun) -> EndedJob {
     if running.stopped.is_some() && is_cut_off {
         let reason = match running.is_late {
             true => "when the budget and its --grace were used up",
-            false => "far longer than other runs take",
+            false => "which is far longer than other runs take",
         };
         record.summary = format!(
-            "it was stopped after {} s, {reason}. See {}",
+            "the run was stopped after {} s, {reason}. See {}",
             run.took.as_secs(),
             running.out.display()
         );

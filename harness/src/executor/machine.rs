@@ -50,13 +50,14 @@ impl Machine {
         let lack = |reason: String| {
             namespaces.clone().unwrap_or_else(|| MissingCapability {
                 reason: reason.replace('\n', "; "),
-                remedy: platform::missing_in_container()
-                    .unwrap_or_else(|| "use a machine as in docs/start/install.md".to_owned()),
+                remedy: platform::missing_in_container().unwrap_or_else(|| {
+                    "use a machine that meets the requirements in docs/start/install.md".to_owned()
+                }),
             })
         };
         let error = sealed_in.map(try_sealed_world).transpose()?.flatten();
         Ok(Machine {
-            without_sealed_world: error.map(|error| lack(format!("sealed runs fail: {error}"))),
+            without_sealed_world: error.map(|error| lack(format!("simulated runs fail: {error}"))),
             without_containers: try_container().map(lack),
             capabilities,
         })
@@ -146,7 +147,7 @@ fn try_container() -> Option<String> {
     let launcher = images::Container::new(&image, None).ok()?.command(Vec::new());
     let finished = short_command::run(&launcher, TIMEOUT).map_err(|error| error.to_string());
     let reason = finished.and_then(short_command::Finished::success).err()?;
-    Some(format!("no image can be entered: it {reason}"))
+    Some(format!("container images cannot be used: it {reason}"))
 }
 
 /// Tries to run this program with `--version` in a simulation. Returns the simulation's error if

@@ -92,7 +92,7 @@ pub(crate) fn choose_rate(run: &ResolvedRun) -> anyhow::Result<Option<f64>> {
     });
     match violation.zip(probe.folder.as_ref()) {
         Some((check, folder)) => output::note(&format!(
-            "warning: the check `{}` failed in the probe for the rate, which had no faults; see {}",
+            "warning: the check `{}` failed in the fault-free run that measures the request rate; see {}",
             check.name,
             folder.join("report.html").display()
         )),

@@ -129,7 +129,7 @@ impl Running {
         let Some(stopped) = self.stopped else {
             if is_late {
                 output::note(&format!(
-                    "the budget is used up: the run {name}, seed {seed} ends its faults and finishes"
+                    "the time budget is used up: the run {name}, seed {seed} heals its faults and finishes"
                 ));
             }
             if is_late || self.hang.is_some() || *is_short && age >= overrun {
@@ -160,7 +160,7 @@ impl Running {
                 || self.hang.is_some() && age >= stopped + SIGNAL_GAP =>
             {
                 output::note(&format!(
-                    "the run {name}, seed {seed} does not finish, and is aborted"
+                    "the run {name}, seed {seed} did not finish in time, and is aborted"
                 ));
                 self.aborted = Some(age);
                 pass_on(child, Signal::SIGTERM);

@@ -12,10 +12,10 @@ use crate::run::prepare::resolved::ResolvedRun;
 #[derive(Debug, thiserror::Error)]
 pub enum RunSeriesError {
     /// Starting the process failed.
-    #[error("start a run")]
+    #[error("cannot start a run")]
     Start(#[source] std::io::Error),
     /// Waiting for the end of the process failed.
-    #[error("wait for a run")]
+    #[error("cannot wait for a run")]
     Wait(#[source] std::io::Error),
 }
 

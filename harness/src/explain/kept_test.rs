@@ -200,8 +200,9 @@ fn file_of(finding: &Path) -> PathBuf {
 fn read(finding: &Path) -> Result<Scenario, BadUsage> {
     Scenario::read(&file_of(finding)).map_err(|error| match error {
         ScenarioError::Read { path, source } => BadUsage(format!(
-            "read {}: {source}\nhint: a finding such as results/hunt/DATE/findings/1.toml, or the \
-             folder of a failed run",
+            "cannot read {}: {source}\n\
+             hint: give a finding such as results/hunt/DATE/findings/1.toml, or the folder of a \
+             failed run",
             path.display()
         )),
         other => BadUsage(other.to_string()),

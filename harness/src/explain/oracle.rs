@@ -48,7 +48,9 @@ impl Oracle {
         } else if let Some(other) = self.accepted.remaining(run).first() {
             OracleAnswer::Other(other.to_string())
         } else if let Some(accepted) = run.masking_failures().next() {
-            OracleAnswer::NotReached(format!("an accepted failure may hide it: {accepted}"))
+            OracleAnswer::NotReached(format!(
+                "an accepted failure may hide this failure: {accepted}"
+            ))
         } else if let Some(gap) =
             run.inconclusive.iter().find(|gap| self.faults.require(&gap.check))
         {

@@ -24,13 +24,13 @@ const CORES_OF_A_REAL_RUN: usize = 4;
 #[derive(Debug, Clone, Default, Args, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct RerunOptions {
-    /// Number of concurrent runs; 0 for one sealed run on each core, or one real run on four
+    /// Number of concurrent runs; 0 for one simulated run per core, or one real run per four cores
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(0..=64))]
     pub jobs: u16,
-    /// Description of the system, instead of the recorded one: a file that moved, or a fixed version
+    /// Adapter file to use instead of the recorded one: a file that moved, or a fixed version
     #[arg(long, value_name = "FILE")]
     pub adapter: Option<PathBuf>,
-    /// Image of the harness that made a sealed run in a container, instead of the recorded name: an
+    /// Image of the harness that made a simulated run in a container, instead of the recorded name: an
     /// archive or another name; `none` uses only this machine's files, and no kept files either
     #[arg(long, value_name = "IMAGE", conflicts_with = "adapter")]
     harness_image: Option<String>,
@@ -72,7 +72,7 @@ impl RerunOptions {
         let description = unchanged(run).ok().and_then(|spec| spec.adapter.clone());
         kept_files::restore(run, description.as_deref()).map_err(|error| {
             let folder = run.join(kept_files::FOLDER);
-            let hint = "hint: without that folder, the files of this machine are used";
+            let hint = "hint: without that folder, the run uses the files of this machine";
             let text = format!("restore {}: {error:#}\n{hint}", folder.display());
             crate::usage::BadUsage(text).into()
         })
@@ -97,7 +97,9 @@ impl RerunOptions {
     pub(crate) fn jobs_for(&self, spec: &RunSpec) -> usize {
         if spec.system == "external" {
             if self.jobs > 1 {
-                output::note("warning: --jobs has no effect: the runs would meet in one cluster");
+                output::note(
+                    "warning: --jobs has no effect: concurrent runs would share one cluster",
+                );
             }
             return 1;
         }

@@ -59,7 +59,7 @@ pub(crate) fn ask_about_steps(
         Ok(now) => now
             .difference(idle)
             .next()
-            .map_or(answer, |step| OracleAnswer::NotReached(format!("step {step} did not act"))),
+            .map_or(answer, |step| OracleAnswer::NotReached(format!("step {step} had no effect"))),
         Err(error) => OracleAnswer::NotReached(error.to_string()),
     }
 }

@@ -239,21 +239,21 @@ impl Finding {
         let calls = Vec::from_iter(&self.refused_calls);
         let cause = match calls[..] {
             _ if self.signature().check == SPIN => {
-                "A busy wait never ends in a sealed world".to_owned()
+                "A busy wait never ends in simulation".to_owned()
             }
             [] => return None,
-            _ => format!("The sealed world refused {}", words::list(&calls)),
+            _ => format!("The simulator does not support {}", words::list(&calls)),
         };
         let real = self.in_real_world;
         let in_real_world = match real.runs {
-            0 => "It was not tried in the real world".to_owned(),
-            _ => format!("In the real world it failed in {real} runs"),
+            0 => "It was not tried without simulation".to_owned(),
+            _ => format!("Without simulation it failed in {real} runs"),
         };
         let conclusion = match real.failed {
             0 if self.is_suspected => {
-                ", so it does not count: a correct system may fail after that"
+                ", so it does not count: even a correct system may fail for that reason"
             }
-            0 if self.is_failure() => ", but valid runs were refused the same",
+            0 if self.is_failure() => ", but valid runs made the same unsupported calls",
             _ => "",
         };
         Some(output::one_line(&format!("{cause}. {in_real_world}{conclusion}.")))

@@ -132,7 +132,7 @@ impl TestCommands {
             Executions { succeeded: 1.., has_worked, .. } => {
                 has_worked.map_or_else(|| was_idle_in_control(name), |has| !has).then(|| {
                     format!(
-                        "{name} never did its work: none of its `sometimes` assertions was true"
+                        "{name} never tested anything: none of its `sometimes` assertions was true"
                     )
                 })
             }

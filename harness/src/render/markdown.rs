@@ -75,7 +75,7 @@ impl JobSummary {
             // The exit code must stay that of the verdict.
             if let Err(error) = page.and_then(|mut page| page.write_all(bytes)) {
                 output::note(&format!(
-                    "warning: write {} ({JOB_SUMMARY_VARIABLE}): {error}",
+                    "warning: cannot write {} ({JOB_SUMMARY_VARIABLE}): {error}",
                     path.display()
                 ));
             }

@@ -77,7 +77,7 @@ impl Item {
         let link = command_line::quoted(self.accepted_elsewhere.as_ref()?.as_ref());
         let command = command_line::with_arguments(&[format!("accept {scenario} --issue {link}")]);
         Some(format!(
-            "accepted only with other faults or settings; if it is the same bug, {first}widen the entry: {command}"
+            "this failure is accepted only with other faults or settings; if it is the same bug, {first}widen the entry: {command}"
         ))
     }
 
@@ -180,7 +180,7 @@ impl Evaluation {
         text += &format!("findings    {}\n{}", findings.len(), lines(&findings));
         if !suspects.is_empty() {
             text += &format!(
-                "suspected   {}, for which the sealed world may be to blame\n",
+                "suspected   {}, possibly an artefact of the simulation\n",
                 suspects.len()
             );
         }
@@ -227,7 +227,7 @@ impl Evaluation {
         }
         summary.paragraph(totals);
         if let Some(url) = &self.job.url {
-            summary.paragraph(&format!("Made by the job {url}"));
+            summary.paragraph(&format!("Produced by the CI job {url}"));
         }
         for Note { heading, total, lines, .. } in self.filled_notes() {
             summary.list(heading, lines);
@@ -258,7 +258,7 @@ impl Evaluation {
             }
             section #totals {
                 (totals)
-                @if let Some(url) = &self.job.url { p { "Made by " a href=(url) { "this CI job" } "." } }
+                @if let Some(url) = &self.job.url { p { "Produced by " a href=(url) { "this CI job" } "." } }
                 @for Note { heading, total, lines, .. } in self.filled_notes() {
                     details {
                         summary { (heading) ": " (total.clone().unwrap_or_else(|| lines.len().to_string())) }

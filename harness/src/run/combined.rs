@@ -54,13 +54,17 @@ pub(super) fn reason_to_run_alone(
     if description.has_own_load() {
         Some("one run uses one test template")
     } else if description.uses_option("workload") {
-        Some("the description starts its programs for one workload, by `options.workload`")
+        Some(
+            "the adapter file starts its nodes for a single workload, chosen by `options.workload`",
+        )
     } else if workload.name == REVISIONS.name {
         Some("it compacts the history of all keys, and reads the revision of the whole store")
     } else if description.has_one_object(workload.name) {
-        Some("its operations have no key, so its object cannot be kept apart from others")
+        Some(
+            "its operations have no key, so they cannot be separated from those of other workloads",
+        )
     } else if is_added(workload) {
-        Some("a program has added it, so it is not known which keys its operations use")
+        Some("it is a custom workload, so the keys that it uses are unknown")
     } else {
         None
     }

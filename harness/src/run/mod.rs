@@ -102,7 +102,7 @@ pub enum RunError {
     #[error(transparent)]
     Runner(#[from] RunnerError),
     /// The thread of the nemesis or the signal handlers could not be started.
-    #[error("prepare the run: {0}")]
+    #[error("cannot prepare the run: {0}")]
     Prepare(#[from] std::io::Error),
 }
 
@@ -159,7 +159,7 @@ pub(crate) fn begin(
     let about = match spec.world {
         World::Real => format!("The faults of {}.", info.run),
         // The harness inside reads the file, so the name of the run would be an input of the world.
-        World::Sealed => "The faults of a run in a sealed world.".to_owned(),
+        World::Sealed => "The faults of a simulated run.".to_owned(),
     };
     Scenario::new(about, kept, scenario::steps(&options.plan))
         .write(&run_folder.file(scenario::FILE))?;
@@ -235,7 +235,7 @@ pub(crate) async fn operate(
         () = stop.wait() => {
             release(options, &system, &cluster).await;
             cluster.stop();
-            output::note("stopped before the cluster served: nothing was recorded");
+            output::note("stopped before the cluster was ready: nothing was recorded");
             return Ok(None);
         }
     };
@@ -257,7 +257,7 @@ pub(crate) async fn operate(
     }
     if spec.hold && recorded.is_ok() && !stop.requested() {
         output::note(&format!(
-            "the nodes are kept until Ctrl-C; such as: {} exec {} -- server ctl status",
+            "the nodes keep running until Ctrl-C; to reach them, try: {} exec {} -- server ctl status",
             program::command(),
             relative(run_folder.path())
         ));
@@ -344,7 +344,7 @@ fn disks(chosen: &ChosenPlatform, nodes: &[NodeId], root: &Path) -> Disks {
     let created = match (chosen.platform.disks(nodes, root), &chosen.namespaces) {
         (Some(created), _) => created,
         (None, Some(_)) => Disks::new(nodes, root),
-        (None, None) => Ok(Disks::none("the platform has no mounts of its own")),
+        (None, None) => Ok(Disks::none("this platform has no private mounts")),
     };
     let disks = created.unwrap_or_else(|error| Disks::none(error.to_string()));
     if let Some(why) = disks.missing() {

@@ -153,7 +153,7 @@ pub(crate) fn table_arguments(
                 arguments.extend(texts.iter().map(|text| format!("--{name}={text}")))
             }
             (_, None) => {
-                return Err(format!("option {name}: expected a string, number or truth value"));
+                return Err(format!("option {name}: expected a string, number or boolean"));
             }
         }
     }

@@ -40,13 +40,15 @@ pub enum StepError {
         known: String,
     },
     /// The duration of the fault is zero.
-    #[error("step {number}: its duration is zero\nhint: for = \"5s\"")]
+    #[error("step {number}: its duration is zero\nhint: set one, such as for = \"5s\"")]
     Empty {
         /// Number of the step, from 1.
         number: usize,
     },
     /// It overlaps with another fault of the same kind, and both would be healed together.
-    #[error("step {number}: {fault} begins before the previous one has ended\nhint: a later `at`")]
+    #[error(
+        "step {number}: {fault} begins before the previous one has ended\nhint: give it a later `at`"
+    )]
     Overlap {
         /// Number of the step, from 1.
         number: usize,
@@ -54,7 +56,7 @@ pub enum StepError {
         fault: String,
     },
     /// It ends after the run.
-    #[error("step {number}: it ends after the run\nhint: --time-limit {needed}")]
+    #[error("step {number}: it ends after the run\nhint: use --time-limit {needed}")]
     TooLate {
         /// Number of the step, from 1.
         number: usize,
@@ -192,7 +194,7 @@ mod tests {
         check(&[step(3, "earthquake")], "unknown fault");
         check(&[named("sideways")], "hint: one of ");
         check(&[step(3, "kill"), step(5, "kill")], "step 2: kill begins before");
-        check(&[step(118, "kill")], "hint: --time-limit 2m 2s");
+        check(&[step(118, "kill")], "hint: use --time-limit 2m 2s");
         check(&[Step { length: Duration::ZERO, ..step(3, "kill") }], "duration is zero");
     }
 

@@ -102,7 +102,7 @@ fn conclusion(answers: &[OracleAnswer]) -> Option<String> {
         _ if answers.contains(&OracleAnswer::Same) => "its scenario still fails".to_owned(),
         OracleAnswer::Other(failure) => format!("its scenario now fails in another way: {failure}"),
         OracleAnswer::NotReached(reason) if passed == 0 => {
-            format!("its scenario no longer tests it: {reason}")
+            format!("its scenario no longer tests the defect: {reason}")
         }
         _ => format!(
             "its scenario no longer fails in {}; if `confirm` agrees, delete the entry",

@@ -63,14 +63,14 @@ const PASSES: [ExplanationPass; 5] = [
         },
     },
     ExplanationPass {
-        activity: "measuring the rate of",
+        activity: "measuring the failure rate of",
         share: 0.6,
         is_due: |_, finding| finding.explanation.rate.is_none_or(|rate| !is_measured(rate)),
         work: |driver, finding, time| driver.measure_rate(finding, time),
         ..SHRINKING
     },
     ExplanationPass {
-        activity: "gathering the cause of",
+        activity: "collecting diagnostics for",
         share: 1.0,
         sealed_min: Duration::from_secs(15),
         real_min: Duration::MAX,

@@ -143,7 +143,9 @@ impl FollowUps {
         };
         let written = through_scenario(&spec, String::new(), &self.root.join(RUNS).join(&name));
         let written = written
-            .map_err(|error| output::note(&format!("warning: prepare the run {name}: {error}")))
+            .map_err(|error| {
+                output::note(&format!("warning: cannot prepare the run {name}: {error}"))
+            })
             .ok()?;
         let job = Job::new(&name, written, spec.seed.unwrap_or_default(), name.clone());
         let purpose = if experiment.is_some() {

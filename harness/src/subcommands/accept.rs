@@ -27,8 +27,8 @@ use crate::usage::{BadUsage, duration};
 /// Options of `accept`.
 #[derive(Debug, Args)]
 pub(crate) struct AcceptArgs {
-    /// A finding of `hunt`, such as results/hunt/DATE/findings/1.toml, the folder of a failed run, or
-    /// the link of an entry to write anew
+    /// A finding of `hunt`, such as results/hunt/DATE/findings/1.toml, the folder of a failed run, or the
+    /// link of an entry to rewrite
     finding: PathBuf,
 
     /// Link to your issue about the defect; an entry with this link and the same failure is widened
@@ -72,7 +72,8 @@ pub(crate) fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
         .trim();
     if issue.is_empty() {
         bail!(BadUsage(
-            "--issue is empty or missing\nhint: the link to your issue about the defect".to_owned()
+            "--issue is empty or missing\nhint: give the link to your issue about the defect"
+                .to_owned()
         ));
     }
     if given.finding.failures.is_empty() {
@@ -82,7 +83,10 @@ pub(crate) fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
     if let Some(earlier) =
         covering(&given, &accepted).filter(|_| replaced.is_none() && args.leave_out.is_empty())
     {
-        output::result(&format!("{path} has it already: {}\n", output::one_line(&earlier.issue)));
+        output::result(&format!(
+            "{path} already accepts this finding: {}\n",
+            output::one_line(&earlier.issue)
+        ));
         return Ok(Tally::done());
     }
     let runs = ChildRuns::prepare()?;
@@ -127,9 +131,9 @@ pub(crate) fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
     file.write(entry, position)?;
     if args.finding.is_dir() {
         let remaining = file.read()?.remaining(&evidence::of_run(&args.finding)?);
-        text.extend(remaining.iter().map(|failure| format!("still red   {failure}\n")));
+        text.extend(remaining.iter().map(|failure| format!("still fails {failure}\n")));
     }
-    output::result(&format!("{text}file        {path}; check it in\n"));
+    output::result(&format!("{text}file        {path}; commit it\n"));
     Ok(Tally::done())
 }
 
@@ -155,7 +159,7 @@ fn lines(entry: &Entry, needs: Option<String>) -> String {
     let mut text = format!("accepted    {}\n", entry.label());
     text += &format!("needs       {}\n", needs.as_deref().unwrap_or("not isolated"));
     text.extend(entry.failures.iter().map(|failure| format!("matches     {failure}\n")));
-    text.extend(entry.consequences.iter().map(|failure| format!("and with it {failure}\n")));
+    text.extend(entry.consequences.iter().map(|failure| format!("and also    {failure}\n")));
     text += &format!("in runs     that had {}\n", entry.needs())
         .replace("that had no fault", "with any faults");
     for faults in entry.or_faults.iter().cloned() {

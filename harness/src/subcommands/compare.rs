@@ -24,7 +24,7 @@ pub(crate) struct CompareSpec {
 /// The two sides of a comparison, and the form of its output.
 #[derive(Debug, Clone, Args)]
 pub struct CompareArgs {
-    /// The baseline: the folder of a run or of a suite's night, or a folder with runs
+    /// The baseline: the folder of a run or of a suite run, or a folder with runs
     #[arg(value_name = "A")]
     pub a: PathBuf,
     /// The folder to compare with the baseline
@@ -33,7 +33,7 @@ pub struct CompareArgs {
     /// Print JSON instead of a table
     #[arg(long)]
     pub json: bool,
-    /// Write the comparison to this file, as a page
+    /// Write the comparison to this file, as an HTML page
     #[arg(long = "html", alias = "page", value_name = "FILE")]
     pub page: Option<PathBuf>,
 }

@@ -30,19 +30,20 @@ pub(crate) struct ConfirmArgs {
     /// A finding of `hunt`, a result of `shrink`, the folder of a failed run, or the link of an
     /// accepted finding
     finding: PathBuf,
-    /// Measure how often it fails on these programs, and write that into its file
+    /// Measure how often the finding fails on these programs, and write that into its file
     #[arg(long, conflicts_with = "runs")]
     measure: bool,
-    /// Number of valid runs that are enough [default: as many as leave a chance of 1 % for a miss]
+    /// Number of valid runs that confirm the fix [default: enough to leave a 1 % chance of missing the
+    /// bug]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
     runs: Option<u32>,
     /// Time limit
     #[arg(long, default_value = "1h", value_parser = duration, value_name = "TIME")]
     budget: Duration,
-    /// Number of concurrent runs; 0 for one sealed run on each core, or one real run on four
+    /// Number of concurrent runs; 0 for one simulated run per core, or one real run per four cores
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(0..=64))]
     jobs: u16,
-    /// Description of the system, instead of the one that the finding names
+    /// Adapter file to use instead of the one that the finding names
     #[arg(long, value_name = "FILE")]
     adapter: Option<PathBuf>,
     /// Folder for results
@@ -135,7 +136,10 @@ fn measure(runs: &ChildRuns, seeds: &SeedSweep<'_>, mut test: KeptTest) -> anyho
     }
     let Some(failed) = repeated.failed_run else {
         return Ok(end(
-            &line("result", &format!("no rate: it failed in {} runs", repeated.rate)),
+            &line(
+                "result",
+                &format!("no failure rate measured: it failed in {} runs", repeated.rate),
+            ),
             tally,
         ));
     };
@@ -165,10 +169,10 @@ fn summary(title: &str, Confirmed { account, failed_runs }: &Confirmed) -> Strin
     text += &line("result", &result(account));
     if !account.is_seen && account.passed() > 0 {
         let basis = match account.usable_rate() {
-            Some(rate) => format!("if the scenario would still fail as measured, in {rate} runs"),
-            None => format!(
-                "if 1 run in {ASSUMED_ONE_IN} would fail; that rate is assumed, not measured"
-            ),
+            Some(rate) => format!("assuming the measured failure rate of {rate} runs"),
+            None => {
+                format!("if 1 run in {ASSUMED_ONE_IN} fails; that rate is assumed, not measured")
+            }
         };
         text += &line(
             "miss",
@@ -202,13 +206,13 @@ fn result(account: &Confirmation) -> String {
     let obstacle = if account.is_seen {
         return "still there".to_owned();
     } else if account.has_other_failure {
-        "a run had another failure"
+        "a run failed in a different way"
     } else if account.has_enough() {
         return not_seen;
     } else if account.needs_more_injection_points() && account.passed() > 0 {
         "the scenario's fault no longer begins, and some injection points are untried"
     } else {
-        "too few runs counted"
+        "too few runs were conclusive"
     };
     format!("not confirmed, because {obstacle}; {not_seen}")
 }

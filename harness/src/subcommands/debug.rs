@@ -31,7 +31,7 @@ const LOOK: Duration = Duration::from_millis(50);
 /// Options of `debug`.
 #[derive(Debug, Args)]
 pub(crate) struct DebugArgs {
-    /// The folder of a run in a sealed world
+    /// The folder of a simulated run
     run: PathBuf,
     /// The node, such as 2 or n2
     #[arg(long, value_parser = node)]
@@ -170,7 +170,7 @@ fn why_missed(node: u16, missed: &Halted) -> String {
             )
         }
         _ => format!(
-            "n{node} does not run at this time\nhint: the report shows the nodes and their faults"
+            "n{node} is not running at this time\nhint: the report shows the nodes and their faults"
         ),
     }
 }
@@ -207,7 +207,7 @@ fn attach(
         Some(_) => command.current_dir(&folder).args(["-batch", "-ex", "generate-core-file core"]),
         None => command.args(["-ex", "frame"]),
     };
-    let status = command.args(&args.gdb).status().context("run gdb")?;
+    let status = command.args(&args.gdb).status().context("cannot run gdb")?;
     if !status.success() {
         bail!("gdb ended with {status}");
     }
@@ -216,7 +216,7 @@ fn attach(
         let target = kept_files::path_on_machine(core);
         let moved =
             fs::rename(&written, &target).or_else(|_| fs::copy(&written, &target).map(drop));
-        moved.with_context(|| format!("write {}", core.display()))?;
+        moved.with_context(|| format!("cannot write {}", core.display()))?;
         output::result(&format!("wrote {}\n", core.display()));
     }
     Ok(Tally::done())

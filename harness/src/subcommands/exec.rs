@@ -39,7 +39,7 @@ pub(crate) fn run(ExecArgs { run: folder, command }: &ExecArgs) -> anyhow::Resul
     let program = resolve(program);
     if record.namespaces {
         enter(record.pid).context(
-            "enter the namespaces of the run\nhint: only the user who started it can do that, and root",
+            "cannot enter the namespaces of the run\nhint: only the user who started it can do that, and root",
         )?;
     }
     let endpoints: Vec<String> = record.nodes.into_values().collect();
@@ -51,7 +51,7 @@ pub(crate) fn run(ExecArgs { run: folder, command }: &ExecArgs) -> anyhow::Resul
         .args(arguments)
         .env(ENDPOINTS, endpoints.join(","))
         .status()
-        .with_context(|| format!("run {}", program.path.display()))?;
+        .with_context(|| format!("cannot run {}", program.path.display()))?;
 
     Ok(ProgramStatus(status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(1)))
 }
@@ -79,15 +79,17 @@ fn enter(pid: i32) -> anyhow::Result<()> {
     let mut namespaces = Vec::new();
     for name in ["user", "net", "uts", "ipc", "pid", "mnt"] {
         let path = format!("/proc/{pid}/ns/{name}");
-        let theirs = std::fs::read_link(&path).with_context(|| format!("read {path}"))?;
-        if theirs != own(name).context("read own namespaces")? {
-            namespaces.push((name, File::open(&path).with_context(|| format!("open {path}"))?));
+        let theirs = std::fs::read_link(&path).with_context(|| format!("cannot read {path}"))?;
+        if theirs != own(name).context("cannot read the namespaces of this process")? {
+            namespaces
+                .push((name, File::open(&path).with_context(|| format!("cannot open {path}"))?));
         }
     }
-    let here = std::env::current_dir().context("find the current directory")?;
+    let here = std::env::current_dir().context("cannot find the current directory")?;
     for (name, namespace) in namespaces {
-        setns(namespace, CloneFlags::empty()).with_context(|| format!("join namespace {name}"))?;
+        setns(namespace, CloneFlags::empty())
+            .with_context(|| format!("cannot join namespace {name}"))?;
     }
     // Joining a mount namespace changes the current directory to its root.
-    std::env::set_current_dir(&here).context("go back to the current directory")
+    std::env::set_current_dir(&here).context("cannot go back to the current directory")
 }

@@ -11,7 +11,7 @@ use crate::search::{self, HuntSpec};
 /// Options of `hunt`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct HuntArgs {
-    /// A compose file, or a description of your system; the same as --adapter
+    /// A compose file, or the adapter file of your system; the same as --adapter
     #[arg(conflicts_with = "adapter")]
     file: Option<PathBuf>,
     #[command(flatten)]

@@ -183,7 +183,7 @@ fn system_page(system: &SystemEntry) -> String {
         .collect();
     let mut page = format!("\nWorkloads: {offered}\n");
     if !system.least_version.is_empty() {
-        page.push_str(&format!("Least version: {}\n", system.least_version));
+        page.push_str(&format!("Minimum version: {}\n", system.least_version));
     }
     if !settings.is_empty() {
         page.push_str(&format!("\nSettings (the first value is the default):\n{settings}"));

@@ -38,6 +38,6 @@ pub(crate) fn man_pages(ManArgs { folder }: &ManArgs, program: Command) -> anyho
     let program = program.display_name(name);
     std::fs::create_dir_all(folder)
         .and_then(|()| clap_mangen::generate_to(program, folder))
-        .map_err(|error| BadUsage(format!("write to {}: {error}", folder.display())))?;
+        .map_err(|error| BadUsage(format!("cannot write to {}: {error}", folder.display())))?;
     Ok(Tally::done())
 }

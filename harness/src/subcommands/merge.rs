@@ -30,7 +30,7 @@ pub(crate) struct MergeArgs {
     /// Folders with shards: the --out of each, or one that holds them all
     #[arg(required = true, value_name = "FOLDER")]
     folders: Vec<PathBuf>,
-    /// Folder for results, with those of earlier nights
+    /// Folder for results, with those of earlier suite runs
     #[arg(long, default_value = "results", value_name = "FOLDER")]
     out: PathBuf,
     #[command(flatten)]
@@ -81,7 +81,7 @@ pub(crate) fn run(args: &MergeArgs) -> anyhow::Result<Tally> {
         let before = count(&found);
         found.search(folder, 0);
         if before == count(&found) {
-            let reason = if folder.is_dir() { "has no shard" } else { "is no folder" };
+            let reason = if folder.is_dir() { "has no shard" } else { "is not a folder" };
             found.problems.push(format!("{} {reason}", folder.display()));
         }
     }
@@ -105,7 +105,7 @@ pub(crate) fn run(args: &MergeArgs) -> anyhow::Result<Tally> {
         let current = without_merged_shards(parts, &merged_nights(&folder));
         for reason in &current.stale {
             output::result(&format!(
-                "{}: no new night\nincomplete  {}\nhint: delete the shards of work that you no longer run, or merge them again with another --out\n",
+                "{}: no new results\nincomplete  {}\nhint: delete the shards of work that you no longer run, or merge them again with another --out\n",
                 output::one_line(&group),
                 output::one_line(reason)
             ));

@@ -56,7 +56,7 @@ pub struct SealedCheckArgs {
     /// Folder for the runs of pairs that differ or fail
     #[arg(long, default_value = "results/sealed-check", value_name = "FOLDER")]
     out: PathBuf,
-    /// Start no threads that keep the cores busy, for machines that have other work
+    /// Do not start threads that keep the cores busy, for machines that have other work
     #[arg(long)]
     no_load: bool,
     /// Further options of the runs, such as `-- --rate 50`

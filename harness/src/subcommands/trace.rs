@@ -22,7 +22,7 @@ const CALLERS: usize = 3;
 /// Options of `trace`.
 #[derive(Debug, Args)]
 pub(crate) struct TraceArgs {
-    /// The folder of a run in a sealed world
+    /// The folder of a simulated run
     run: PathBuf,
     /// A further moment to draw, as a time of the report such as 3.204s; may be repeated
     #[arg(long, value_parser = moment, value_name = "TIME")]

@@ -30,14 +30,14 @@ pub(super) fn section(record: &Record) -> Markup {
         section #coverage {
             h2 { "Faults and operations" }
             @if never.is_empty() {
-                p { "Every fault met every operation in every place." }
+                p { "Every fault overlapped every operation, on nodes of every role." }
             } @else {
                 details {
                     summary { "Never exercised: " (never.len()) }
                     ul.plain { @for line in &never { li { "✕ " (line) } } }
                 }
             }
-            div.scroll tabindex="0" role="region" aria-label="what met what" { table.numbers {
+            div.scroll tabindex="0" role="region" aria-label="faults by operation" { table.numbers {
                 thead { tr {
                     th { "fault" } th.word { "operation" }
                     @for place in &places { th { (place.words()) } }

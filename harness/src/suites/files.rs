@@ -41,9 +41,9 @@ impl Record {
         {
             match CaseFigures::read(&night.path.join(folder)) {
                 Ok(figures) => self.figures.entry(run.case.clone()).or_default().add(&figures),
-                Err(error) => {
-                    output::note(&format!("warning: the night lacks the figures of a run: {error}"))
-                }
+                Err(error) => output::note(&format!(
+                    "warning: the metrics of a run are missing from the suite's results: {error}"
+                )),
             }
         }
         self.runs.push(run);

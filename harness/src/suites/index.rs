@@ -107,7 +107,7 @@ fn figure_texts<'a>(runs: impl Iterator<Item = &'a RunRecord> + Clone) -> [Optio
 fn earlier_release_note<'a>(mut runs: impl Iterator<Item = &'a RunRecord>) -> Markup {
     html! {
         @if runs.any(|run| run.figures.is_none() && run.availability.is_some()) {
-            p.note { "* By the definitions of an earlier release, and not comparable with today's figures." }
+            p.note { "* Computed with the definitions of an earlier release, so not comparable with current metrics." }
         }
     }
 }
@@ -163,8 +163,9 @@ fn matrix(record: &Record, evaluation: &Evaluation) -> Markup {
             }
             (left_out(rows.len(), ROWS_MAX, "row"))
             p.note {
-                "A cell: the worst verdict, how many seeds were run, the share of due operations \
-                that were served, and the worst p99 latency, failover and recovery of any run."
+                "Each cell shows the worst verdict, how many seeds were run, the share of \
+                 scheduled operations that were served, and the worst p99 latency, failover and \
+                 recovery of any run."
             }
             (earlier_release_note(record.runs.iter()))
         }

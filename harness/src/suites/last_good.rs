@@ -22,8 +22,8 @@ use crate::render::portable_command;
 use crate::run::RunSpec;
 use crate::usage::BadUsage;
 
-const NEW_BASELINE: &str = "if the last good version is the one that fails, run one night with \
-    --new-baseline (the input `new-baseline` of the nightly workflow)";
+const NEW_BASELINE: &str = "if the last good version is the one that fails, run the suite once \
+                            with --new-baseline (the input `new-baseline` of the nightly workflow)";
 
 /// The pairs of runs of one case.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -49,7 +49,7 @@ impl LastGood {
             .map_err(|error| refuse(error.to_string()))?;
         if !cases.iter().any(|case| case.record.is_fault_free()) {
             return Err(refuse(
-                "only cases without faults run in turns\nhint: add a case with faults = [\"none\"]"
+                "only cases without faults run interleaved with the last good version\nhint: add a case with faults = [\"none\"]"
                     .to_owned(),
             ));
         }
@@ -86,7 +86,7 @@ impl LastGood {
             case.record.is_fault_free() || slowest.is_some_and(|it| it.case == case.record.id)
         };
         for case in cases.iter().filter(takes_turns).filter(|_| !runs.is_stopped()) {
-            output::note(&format!("in turns with the last good version: {}", case.record.id));
+            output::note(&format!("interleaved with the last good version: {}", case.record.id));
             record.turns.insert(case.record.id.clone(), self.of_case(runs, case, record, night)?);
         }
         let pairs = slowest.and_then(|it| record.turns.get(&it.case)?.figures.0.get(&it.figure));
@@ -219,7 +219,7 @@ pub(super) fn note(record: &Record) -> Note {
             ));
         }
     }
-    Note::new("last good", "In turns with the last good version", lines)
+    Note::new("last good", "Interleaved runs against the last good version", lines)
 }
 
 #[cfg(test)]

@@ -43,7 +43,7 @@ pub(crate) struct SuiteSpec {
     /// Continue with further seeds for this time [default: every case once]
     #[arg(long, value_parser = duration, value_name = "TIME")]
     pub(crate) budget: Option<Duration>,
-    /// Number of concurrent runs; 0 for about one on each core
+    /// Number of concurrent runs; 0 for about one per core
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(0..=64))]
     pub(crate) jobs: u16,
     /// Seed from which all others are derived [default: random]
@@ -55,21 +55,21 @@ pub(crate) struct SuiteSpec {
     /// Folder for results
     #[arg(long, default_value = "results", value_name = "FOLDER")]
     pub(crate) out: PathBuf,
-    /// List the runs without making them
+    /// List the runs without starting them
     #[arg(long)]
     pub(crate) list: bool,
-    /// Run all cases on the system that this file describes, and skip those that it cannot have
+    /// Run all cases on the system that this file describes, and skip those that it does not support
     #[arg(long, value_name = "FILE")]
     pub(crate) adapter: Option<PathBuf>,
-    /// Plant a defect in the store in every run; see `list bugs`
+    /// Plant a bug in the built-in store in every run; see `list bugs`
     #[arg(long, value_name = "NAME")]
     pub(crate) bug: Option<String>,
     /// Time after the runs for shrinking failures and gathering their causes [default: a quarter of the
     /// time for the runs, and without --shard at least 1m]
     #[arg(long, value_parser = duration, value_name = "TIME")]
     pub(crate) explain_budget: Option<Duration>,
-    /// Run each case without faults in turns with this version of the system: its programs, as for
-    /// `run --programs`, or its description
+    /// Run each case without faults interleaved with this version of the system: its programs, as for
+    /// `run --programs`, or its adapter file
     #[arg(long, value_name = "PATH")]
     pub(crate) last_good: Option<PathBuf>,
     /// Fail for each `sometimes`, `reachable` or `always` assertion that no run reaches

@@ -25,17 +25,18 @@ const VALUE_LENGTH_MAX: usize = 80;
 
 const NEEDS_TURNS: &str = "the machine or the seed may be the cause; hint: run the suite with --last-good \
     and the earlier version to decide that, or pass --new-baseline to accept the slowdown";
-const NOISY_TURNS: &str = "the runs in turns were too noisy to prove a regression; hint: repeat the suite \
-    on a quieter machine or with a longer time-limit, or pass --new-baseline to accept the slowdown";
+const NOISY_TURNS: &str = "the interleaved runs were too noisy to prove a regression; hint: \
+                           repeat the suite on a quieter machine or with a longer time-limit, or \
+                           pass --new-baseline to accept the slowdown";
 
 /// Options of `suite` and `merge`.
 #[derive(Debug, Clone, Copy, Default, clap::Args, Serialize, Deserialize)]
 pub(crate) struct RegressionArgs {
-    /// Exit with 1 if a figure of a suite has become worse than in earlier nights, and with 2 for a clear
+    /// Exit with 1 if a metric is worse than in earlier runs of the suite, and with 2 for a clear
     /// slowdown that the machine may have caused
     #[arg(long)]
     pub(crate) fail_on_regression: bool,
-    /// Accept this night's figures: compare later nights with it, and not with earlier nights
+    /// Accept this suite run's metrics as the baseline for later suite runs
     #[arg(long)]
     pub(crate) new_baseline: bool,
 }
@@ -120,8 +121,8 @@ impl Change {
 
     pub(super) fn details(&self) -> String {
         let source = match self.is_from_turns {
-            true => "The median pair of runs in turns; only a night with --last-good or \
-                     --new-baseline ends this regression"
+            true => "The median pair of interleaved runs; only a suite run with --last-good or \
+                     --new-baseline clears this regression"
                 .to_owned(),
             false => {
                 format!("Medians of {} and {} samples", self.baseline.count(), self.now.count())
@@ -284,7 +285,7 @@ impl Changes {
 
     fn add_clear_slowdown(&mut self, history: &CaseHistory<'_>, change: Change) {
         if history.record.slowed_by_machine.contains(history.case) {
-            let cause = "the last good version was as slow on this machine";
+            let cause = "the last good version was just as slow on this machine";
             self.uncertain.push(format!("{}; {cause}", change.title()));
         } else {
             self.undecided.push(change);

@@ -23,7 +23,7 @@ pub(super) fn for_system(suite: &mut Suite, subject: &Subject) -> Result<Vec<Ski
         case.record.arguments.retain(|argument| !names_system(argument));
         case.record.arguments.extend(["system", "adapter"].iter().filter_map(stored));
         let reason = if suite.is_built_in && !case.spec.limits.is_empty() {
-            Some("its limits are for the store".to_owned())
+            Some("its limits apply only to the built-in store".to_owned())
         } else {
             reason_to_skip(&case, suite.is_built_in)?
         };
@@ -34,7 +34,7 @@ pub(super) fn for_system(suite: &mut Suite, subject: &Subject) -> Result<Vec<Ski
     }
     if let Some(first) = skipped.first().filter(|_| suite.cases.is_empty()) {
         let name = subject.name();
-        return Err(BadUsage(format!("{name} can have no case of this suite; {first}")));
+        return Err(BadUsage(format!("{name} cannot run any case of this suite; {first}")));
     }
     Ok(skipped)
 }
@@ -45,7 +45,7 @@ fn names_system(argument: &str) -> bool {
 
 fn reason_to_skip(case: &Case, is_built_in: bool) -> Result<Option<String>, BadUsage> {
     if case.record.variant.split(' ').any(names_system) {
-        return Ok(Some("it names its own system".to_owned()));
+        return Ok(Some("the case names its own system".to_owned()));
     }
     if let Some(reason) = refusal(&case.spec) {
         return Ok(Some(reason));
@@ -127,6 +127,6 @@ mod tests {
     #[test]
     fn a_suite_without_a_possible_case_is_refused() {
         let refused = select("[[matrix]]\nworkloads = ['bank']\nfaults = ['kill']").unwrap_err();
-        assert!(refused.starts_with("mine can have no case of this suite; bank kill: "));
+        assert!(refused.starts_with("mine cannot run any case of this suite; bank kill: "));
     }
 }

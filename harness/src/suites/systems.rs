@@ -89,7 +89,7 @@ impl Systems {
         impossible
             .map(|case| Skipped {
                 case: case.record.id,
-                reason: "this machine cannot make it".to_owned(),
+                reason: "this machine cannot run it".to_owned(),
             })
             .collect()
     }

@@ -47,7 +47,7 @@ pub(super) fn last_lines(
     let [valid, invalid, other] = record.counts();
     let mut text = format!("suite {}: {}\n", record.suite, record.cases_run());
     if record.lacks_baseline() {
-        text += "no baseline: no earlier night has these cases, so no figure was compared\n";
+        text += "no baseline: no earlier suite run has these cases, so no metric was compared\n";
     }
     text += &evaluation.terminal(&night.path);
     let not_run = record.not_run().len();

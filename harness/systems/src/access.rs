@@ -111,7 +111,7 @@ impl TlsFiles {
                 let chain = certificates(certificate, &chain)?;
                 rustls.with_client_auth_cert(chain, secret).map_err(|error| invalid(key, &error))?
             }
-            _ => return Err("`certificate` and `key` of `tls` belong together".to_owned()),
+            _ => return Err("`certificate` and `key` of `tls` must be set together".to_owned()),
         };
         let name = self.name.clone().map(ServerName::try_from).transpose();
         let name = name.map_err(|error| format!("the name {:?}: {error}", self.name))?;

@@ -93,7 +93,7 @@ pub(super) fn search_path() -> OsString {
 
 /// A program that is not installed, or does not run.
 #[derive(Debug, thiserror::Error)]
-#[error("{what}: {source}")]
+#[error("cannot {what}: {source}")]
 pub struct NotInstalled {
     what: String,
     source: std::io::Error,

@@ -102,7 +102,7 @@ impl Starts {
 pub enum SetupError {
     /// Neither a keyword nor a parameter with its values.
     #[error(
-        "{0:?} is no parameter of a setup\nhint: `plain`, `drawn`, or parts such as `groups=2,sessions=20/40`"
+        "{0:?} is not a setup parameter\nhint: use `plain`, `drawn`, or parts such as `groups=2,sessions=20/40`"
     )]
     Malformed(String),
     /// An unknown parameter.
@@ -114,7 +114,7 @@ pub enum SetupError {
         known: Vec<&'static str>,
     },
     /// Several values for a parameter that all nodes share.
-    #[error("{0:?} has one value, for all nodes")]
+    #[error("{0:?} must have the same value on all nodes")]
     Shared(String),
 }
 

@@ -67,7 +67,10 @@ fn a_scenario_that_cannot_be_run() {
         ("format = 9", "unknown format 9"),
         ("format = 1\n[options]\nkettle = 3", "--kettle"),
         (&format!("format = 1\n{step}variant = \"sideways\""), "hint: one of "),
-        (&format!("format = 1\n[options]\ntime-limit = \"4s\"\n{step}"), "hint: --time-limit 5s"),
+        (
+            &format!("format = 1\n[options]\ntime-limit = \"4s\"\n{step}"),
+            "hint: use --time-limit 5s",
+        ),
         (&format!("format = 1\n{step}{step}"), "begins before the previous one has ended"),
     ] {
         fs::write(dir.path().join("x.toml"), text).expect("the folder is ours");
@@ -75,7 +78,11 @@ fn a_scenario_that_cannot_be_run() {
         assert!(ended.stderr.contains(words), "{text}: {}", ended.stderr);
     }
     let absent = dir.expect_run(254, &["--scenario", "absent.toml"]);
-    assert!(absent.stderr.starts_with("error: read scenario absent.toml"), "{}", absent.stderr);
+    assert!(
+        absent.stderr.starts_with("error: cannot read scenario absent.toml"),
+        "{}",
+        absent.stderr
+    );
     let both = dir.expect_run(254, &["--scenario", "x.toml", "--faults", "kill"]);
     assert!(both.stderr.contains("error: "), "{}", both.stderr);
 }

@@ -219,7 +219,7 @@ fn a_name_holds_only_in_its_network() {
         "for name in db east both linked; do echo $name $(nslookup -type=a $name. | grep -c ^Name); done
         wget -qO- http://db:8080/",
     );
-    project.run(0, "", &["networks keep names apart"]);
+    project.run(0, "", &["networks isolate host names"]);
     assert_eq!(project.text("commands/1.stdout"), "db 1\neast 0\nboth 1\nlinked 1\nwest\n");
 }
 
@@ -292,7 +292,7 @@ fn a_service_must_stay_up() {
     project.run(
         255,
         "",
-        &["waiting for n1 of db (it keeps ending: no licence)", "n1 ended at start with status 7"],
+        &["waiting for n1 of db (it keeps exiting: no licence)", "n1 ended at start with status 7"],
     );
 }
 

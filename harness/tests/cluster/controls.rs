@@ -84,7 +84,7 @@ fn a_description_may_keep_no_data() {
     let dir =
         edited_example(&[BESIDE, CREATES, (ADAPTER, "[node]\n", "[node]\nkeeps-data = false\n")]);
     let ended = dir.expect_run(0, &["doctor", "--adapter", ADAPTER, "--workload", "register"]);
-    assert!(ended.stdout.contains("the description keeps no data"), "{}", ended.stdout);
+    assert!(ended.stdout.contains("the nodes keep no data"), "{}", ended.stdout);
 }
 
 fn a_search_does_not_pass() {
@@ -96,7 +96,7 @@ fn a_search_does_not_pass() {
     };
     let dir = edited_example(&[BESIDE, CREATES, narrow]);
     let ended = hunt(&dir, 2);
-    let reason = "the control of register was unnoticed";
+    let reason = "the negative control of register was unnoticed";
     assert!(ended.stderr.contains(reason) && ended.stdout.contains(reason), "{ended:?}");
     assert!(!ended.stderr.contains("no run fits"), "{}", ended.stderr);
     let nights = std::fs::read_dir(dir.path().join("results/hunt")).expect("it has searched");

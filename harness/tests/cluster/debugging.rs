@@ -44,9 +44,9 @@ fn gdb_sees_a_stopped_node() {
         debug("--at=3s -- -batch -ex thread", 0),
         &["n1 is stopped at 3.000 s", "Current thread"],
     );
-    expect(debug("--at=1500ms", 254), &["n1 does not run at this time"]);
+    expect(debug("--at=1500ms", 254), &["n1 is not running at this time"]);
     expect(debug("--at=becomeLead", 254), &["similar names are", "becomeLeader"]);
-    expect(debug("--at=becomeLeader --after=1h", 254), &["does not run"]);
+    expect(debug("--at=becomeLeader --after=1h", 254), &["is not running"]);
     expect(
         debug("--at=handleSnapshot", 254),
         &["the run ended before n1 called", "(*raft).handleSnapshot"],

@@ -66,7 +66,7 @@ fn nodes_that_never_joined() {
         ("fails-over", "", 0, "cluster: n2 took over when n1 was killed"),
         ("outside", "", 2, "no other node leads"),
         ("outside", "cluster.failover = false", 0, "verdict     Valid"),
-        ("empty", "cluster.failover = false", 2, "n2 returns other data (null)"),
+        ("empty", "cluster.failover = false", 2, "n2 returns different data (null)"),
     ] {
         expect(&replicas(switch, line), code, &format!("{RUN} --rate=20"), text);
     }

@@ -140,7 +140,7 @@ fn idle_transfer() {
     let dir = TestFolder::new();
     let options = "--faults=transfer --interval=2s --time-limit=7s --settings=defect=keeps-leader";
     run(&dir, DESCRIPTION, 2, options);
-    assert!(dir.only_run().text("schedule.jsonl").contains("no other node than n1 leads"));
+    assert!(dir.only_run().text("schedule.jsonl").contains("no node other than n1 is the leader"));
 }
 
 fn failed_init() {

@@ -70,7 +70,7 @@ fn a_step_may_be_missed_only_if_another_acts() {
     assert_eq!(targets("partition"), targets("pause"));
 
     let (_, refused) = run(&options, &steps[1..], 254);
-    assert!(refused.stderr.contains("this is the first one"), "{}", refused.stderr);
+    assert!(refused.stderr.contains("this is the first step"), "{}", refused.stderr);
 }
 
 fn a_crash_of_all_includes_stalled_nodes() {

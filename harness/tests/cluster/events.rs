@@ -163,11 +163,11 @@ fn search_short_window(seed: u32) -> bool {
     let is_aimed =
         [", before ", ", after "].iter().any(|word| read("findings/1.toml").contains(word));
     // Only a fault at an event has a stack.
-    let stack = ["The stack at the fault", "saver::Store"].into_iter().filter(|_| is_aimed);
+    let stack = ["Stack trace at the fault", "saver::Store"].into_iter().filter(|_| is_aimed);
     for part in ["### Guarantee", "lost", "power loss", "[[step]]"].into_iter().chain(stack) {
         assert!(read("findings/1.md").contains(part), "{part}: {}", read("findings/1.md"));
     }
-    for part in ["What the nodes did", "What the last power losses took", "last operation: "] {
+    for part in ["What the nodes did", "Data lost in the last power losses", "last operation: "] {
         assert!(read("findings/1.html").contains(part), "{part}");
     }
     assert!(read("functions.txt").contains("never\tcluster::liar::"));

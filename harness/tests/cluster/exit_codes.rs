@@ -101,7 +101,7 @@ fn violation_of_the_test_run() {
 fn a_node_that_spins() {
     let dir = folder_with("spins");
     let line = "hunt --adapter=mine.toml --jobs=1 --world=sealed --budget=4s --grace=10s";
-    expect(&dir, 1, line, "In the real world it failed in 1 of");
+    expect(&dir, 1, line, "Without simulation it failed in 1 of");
     assert!(text(&night(&dir, "hunt", "hunt.json").join("findings/1.md")).contains("kill"));
     dir.assert_nothing_runs();
 }
@@ -160,7 +160,7 @@ fn a_client_that_crashes() {
 fn changes_after_the_last_fault() {
     let dir = folder_with("starts-read-only");
     let line = format!("{RUN} --world=sealed --faults=kill --interval=2s --time-limit=7s --seed=1");
-    let reason = "no change succeeded before the last fault ended";
+    let reason = "no write succeeded before the last fault ended";
     expect(&dir, 2, &line, reason);
     expect(&dir, 2, "report results/latest", reason);
 }
@@ -181,7 +181,7 @@ fn a_stopped_search() {
     let running = start(&dir, &format!("{HUNT} --world=sealed --budget=1h"));
     let night = night(&dir, "hunt", "hunt.json");
     let again = format!("hunt --continue={} --world=sealed --jobs=1", night.display());
-    assert!(beside(&dir, &again).contains("another process is running in"));
+    assert!(beside(&dir, &again).contains("another process is already writing results to"));
     kill(running.pid(), Signal::SIGTERM).expect("it runs");
     let stopped = running.wait();
     stopped.assert_code(2);
@@ -203,7 +203,7 @@ fn a_stopped_suite() {
     let line = "suite two.toml --jobs=1";
     let mut running = start(&dir, line);
     running.await_stderr("valid  ");
-    assert!(beside(&dir, line).contains("another process is running in"));
+    assert!(beside(&dir, line).contains("another process is already writing results to"));
     kill(running.pid(), Signal::SIGTERM).expect("it runs");
     let stopped = running.wait();
     stopped.assert_code(2);

@@ -57,7 +57,7 @@ fn figures(dir: &TestFolder) -> Figures {
 }
 
 fn row(figures: &Figures, operations: Operations) -> &Row {
-    figures.row(&Scope::new(Phase::All, operations)).expect("operations were due")
+    figures.row(&Scope::new(Phase::All, operations)).expect("operations were scheduled")
 }
 
 fn seconds(time: Option<u64>) -> f64 {

@@ -30,7 +30,7 @@ fn commands_reach_the_nodes(platform: &str) {
         platform,
     ];
     let mut running = dir.start(&arguments);
-    running.await_stderr("the nodes are kept until Ctrl-C");
+    running.await_stderr("the nodes keep running until Ctrl-C");
     let run = dir.only_run();
     let ctl = |arguments: &[&str]| {
         let exec = ["exec", run.path(), "--", "server", "ctl"];

@@ -146,8 +146,8 @@ fn a_search_ends_although_a_run_hangs() {
     let run = || witness::children(search.pid()).into_iter().find(is_run);
     witness::eventually("a run has started", || run().is_some());
     kill(run().expect("it runs"), Signal::SIGSTOP).expect("it runs");
-    search.await_stderr("ends its faults and finishes");
-    search.await_stderr("does not finish, and is aborted");
+    search.await_stderr("heals its faults and finishes");
+    search.await_stderr("did not finish in time, and is aborted");
     let ended = search.wait();
     assert!(
         ended.stdout.contains("of which 0 unknown and 1 could not be made"),

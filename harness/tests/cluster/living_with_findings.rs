@@ -271,7 +271,7 @@ fn an_entry_strikes_only_its_defect() {
         for (defect, seed) in runs() {
             write("copy.toml", &project.read(accepted));
             let said = accept(&format!("{defect}-{seed}"), "copy.toml");
-            if said.contains("has it already") != (defect == accepted) {
+            if said.contains("already accepts this finding") != (defect == accepted) {
                 wrong.push(format!("{defect}-{seed} with {accepted} accepted: {said}"));
             }
         }
@@ -420,7 +420,7 @@ fn a_refused_call_is_no_finding() {
         let mut nights = fs::read_dir(project.0.path().join("results/hunt")).ok()?.flatten();
         fs::read_to_string(nights.next()?.path().join("findings/1.md")).ok()
     };
-    let tried = "In the real world it failed in 0 of";
+    let tried = "Without simulation it failed in 0 of";
     assert!(hunt.until(tried, |_| page().is_some_and(|page| page.contains(tried))));
     hunt.interrupt();
     let ended = hunt.wait();
@@ -438,7 +438,7 @@ fn a_page_has_the_last_words() {
     project.expect(1, &format!("{HUNT} --findings 1 --explain-budget 0s"), &[]);
     let findings = project.night("results/hunt").join("findings");
     for page in ["1.md", "1.html"].map(|name| project.read(findings.join(name))) {
-        assert!(!page.contains("The sealed world refused"), "{page}");
+        assert!(!page.contains("The simulator does not support"), "{page}");
         let top = page.split("Guarantee").next().unwrap_or_default();
         assert_has(
             top,

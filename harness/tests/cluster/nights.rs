@@ -244,7 +244,11 @@ fn other_files_are_never_removed() {
     assert_eq!(text(&expired.join("notes.md")), "mine");
     assert!(pruned.stderr.contains("2001-01-01/record.json is ignored"), "{}", pruned.stderr);
     for out in ["results", ".", "wrong.toml"] {
-        assert!(dir.expect_run(254, &["site", "--out", out]).stderr.contains("holds other files"));
+        assert!(
+            dir.expect_run(254, &["site", "--out", out])
+                .stderr
+                .contains("contains files that are not")
+        );
     }
     assert!(damaged.join("record.json").exists() && folder.join("runs").exists());
 }

@@ -180,7 +180,7 @@ fn drawn_runs_side_by_side_repeat() {
     assert!(replayed.stdout.contains("system calls   the same"), "{}", replayed.stdout);
     let refused = dir.run(&["why", "results/latest"]);
     refused.assert_code(254);
-    assert!(refused.stderr.contains("is not invalid"), "{}", refused.stderr);
+    assert!(refused.stderr.contains("is not an invalid run"), "{}", refused.stderr);
 }
 
 fn etcd_is_compacted_and_compared() {
@@ -206,7 +206,7 @@ fn a_killed_leader_of_etcd_needs_a_snapshot() {
     "#;
     let dir = TestFolder::new();
     let run = run_scenario(&dir, scenario, 0);
-    assert!(run.text("schedule.jsonl").contains("no leader was there"));
+    assert!(run.text("schedule.jsonl").contains("there was no leader"));
     assert_eq!(run.installed("snapshot").len(), 1);
     let facts = serde_json::from_str(&run.text("facts.json")).expect("it has facts");
     assert_eq!(report::node_log::snapshots_installed(run.path().as_ref(), &facts).len(), 1);
@@ -289,7 +289,7 @@ fn a_node_may_give_up_on_its_disk_late() {
     let run = run_scenario(&dir, scenario, 0);
     let schedule = run.text("schedule.jsonl");
     let gave_up_late = |node: &&str| {
-        schedule.contains(&format!("{node} went on"))
+        schedule.contains(&format!("{node} kept running"))
             && run.text(&format!("nodes/{node}/log")).contains("the node ends")
     };
     assert!(["n1", "n2", "n3"].iter().any(gave_up_late), "{schedule}");
@@ -405,7 +405,7 @@ fn a_crash_point_is_found_and_repeated() {
     again.assert_code(1);
     let real = dir.run(&["--scenario", scenario.trim(), "--world", "real"]);
     real.assert_code(254);
-    assert!(real.stderr.contains("hint: --world sealed"), "{}", real.stderr);
+    assert!(real.stderr.contains("hint: add --world sealed"), "{}", real.stderr);
 }
 
 fn what_does_not_work_there_is_refused() {
@@ -418,7 +418,7 @@ fn what_does_not_work_there_is_refused() {
     "#;
     fs::write(dir.path().join("own.toml"), own).expect("the folder is ours");
     for (options, words) in [
-        ("--hold", "nobody outside can reach the nodes"),
+        ("--hold", "cannot be reached from outside"),
         ("--search-path /dev/shm", "cannot see /dev/shm"),
         ("--adapter own.toml", "does not run the system own: it needs io_uring"),
     ] {

@@ -69,8 +69,8 @@ fn a_replay_names_what_has_changed() {
     let dir = TestFolder::new();
     let ended = run_example(&dir, "VERSION = 1\n");
     ended.assert_code(0);
-    assert!(ended.stdout.contains("world       sealed; programs saw "), "{}", ended.stdout);
-    assert!(!ended.stdout.contains("refused calls"), "{}", ended.stdout);
+    assert!(ended.stdout.contains("world       simulated; programs saw "), "{}", ended.stdout);
+    assert!(!ended.stdout.contains("unsupported system calls"), "{}", ended.stdout);
     assert!(!dir.path().join("own/__pycache__").exists());
     let run = dir.only_run();
 
@@ -107,7 +107,10 @@ fn a_failed_start_is_explained() {
     let ended = run_example(&dir, io_uring_setup);
     ended.assert_code(255);
     let stderr = &ended.stderr;
-    assert!(stderr.contains("refused calls of python3: io_uring_setup (1 time)"), "{stderr}");
+    assert!(
+        stderr.contains("unsupported system calls of python3: io_uring_setup (1 time)"),
+        "{stderr}"
+    );
     assert!(!stderr.contains("/mnt/run") && !stderr.contains("rseq"), "{stderr}");
     let log = stderr.lines().find_map(|line| line.strip_prefix("hint: the whole log is "));
     assert!(log.is_some_and(|log| dir.path().join(log).is_file()), "{stderr}");

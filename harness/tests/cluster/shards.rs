@@ -91,11 +91,11 @@ fn a_night_passes_only_with_every_shard() {
     };
     incomplete("a --out 1", "shard 2/2 is missing");
     incomplete("a b b --out 2", "shard 2/2 is repeated");
-    incomplete("a b c --out 3", "c is no folder");
+    incomplete("a b c --out 3", "c is not a folder");
     let shard = text(&second.join("shard.json"));
     fs::write(second.join("shard.json"), shard.replace("\"version\": \"", "\"version\": \"0"))
         .expect("it is ours");
-    incomplete("a b --out 4", "is of another version");
+    incomplete("a b --out 4", "is from another version");
     fs::write(second.join("shard.json"), shard).expect("it is ours");
     fs::write(second.join("record.json"), "{").expect("it is ours");
     incomplete("a b --out 5", "cannot be read");

@@ -66,6 +66,6 @@ fn the_same_program_is_no_upgrade() {
     let check = upgrade_check(&dir);
     assert_eq!(check["verdict"], "unknown", "{check:#}");
     let reason = check["reason"].as_str().expect("there is a reason");
-    assert!(reason.ends_with("names the one that they started with"), "{check:#}");
+    assert!(reason.ends_with("names the version that they started with"), "{check:#}");
     dir.assert_nothing_runs();
 }

@@ -190,9 +190,8 @@ impl<'a> Judge<'a> {
             let mut words = vec![format!("A read {value}.")];
             let began = operations[begun.position].invoke_index;
             words.push(format!(
-                "By event {began}, where A began, so much had been acknowledged that the counter \
-                was never less than {least} from there on, even if nothing of unknown outcome \
-                happened."
+                "By event {began}, where A began, the acknowledged additions put the counter at \
+                 {least} or more, even if no operation of unknown outcome took effect."
             ));
             if begun.last.is_some() {
                 words.push(
@@ -218,8 +217,8 @@ impl<'a> Judge<'a> {
             let mut words = vec![
                 format!("A read {value}."),
                 format!(
-                    "By the time A ended, so little had been asked for that the counter was never \
-                    more than {most}, even if everything of unknown outcome happened."
+                    "By the time A ended, the attempted additions put the counter at {most} or \
+                     less, even if every operation of unknown outcome took effect."
                 ),
                 format!("A saw {} that nobody added.", value - most),
             ];
@@ -265,7 +264,7 @@ impl<'a> Judge<'a> {
                     high.from
                 ),
                 format!("{second} is possible only if it started at {} or less.", low.to),
-                "Both cannot be.".to_owned(),
+                "Both cannot be true.".to_owned(),
             ]
         });
         *highest = None;

@@ -79,7 +79,8 @@ pub fn doublecheck_object<M: ObjectModel>(
             Ok((a, _)) => {
                 partitions.invalid += 1;
                 let (one, other) = if a { ("an", "no") } else { ("no", "an") };
-                reason = Some(format!("{key}one way finds {one} order, the other {other} order"));
+                reason =
+                    Some(format!("{key}one algorithm finds {one} order, the other {other} order"));
             }
             Err(spent) => {
                 partitions.unknown += 1;
@@ -89,14 +90,16 @@ pub fn doublecheck_object<M: ObjectModel>(
     }
     let (verdict, summary) = match partitions {
         PartitionCounts { invalid, .. } if invalid > 0 => {
-            (Verdict::Invalid, format!("two ways to judge differ on {invalid} keys (a bug)"))
+            (Verdict::Invalid, format!("the two algorithms disagree on {invalid} keys (a bug)"))
         }
         PartitionCounts { unknown, .. } if unknown > 0 => {
-            (Verdict::Unknown, format!("{unknown} keys could not be judged in two ways"))
+            (Verdict::Unknown, format!("{unknown} keys could not be checked with both algorithms"))
         }
         PartitionCounts { valid, .. } => (
             Verdict::Valid,
-            format!("two ways to judge agree on {valid} keys, {linearizable} of them linearizable"),
+            format!(
+                "the two algorithms agree on {valid} keys, {linearizable} of them linearizable"
+            ),
         ),
     };
     Ok(Check {

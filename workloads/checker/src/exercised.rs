@@ -24,12 +24,12 @@ pub fn exercised(operations: &[Operation], required: &[&str]) -> Check {
         let summary = format!("no {} ever succeeded", missing.join(" and no "));
         let failed = operations.iter().filter(|operation| missing.contains(&operation.f.as_str()));
         let reason = match commonest_error(failed.filter_map(|failure| failure.error.as_deref())) {
-            Some((error, count)) => format!("{summary}; {count} of them ended by: {error}"),
+            Some((error, count)) => format!("{summary}; {count} of them failed with: {error}"),
             None => summary.clone(),
         };
         (
             Verdict::Unknown,
-            format!("the run proves nothing about {}", missing.join(", ")),
+            format!("the run is inconclusive for {}", missing.join(", ")),
             Some(reason),
         )
     };

@@ -102,7 +102,7 @@ pub(super) fn check(
     {
         let name = keys.iter().find(|(_, number)| **number == key as u32);
         let reason = format!(
-            "key {} was written more than once, so reads of it tell no order",
+            "key {} was written more than once, so reads of it reveal no order",
             name.map_or_else(String::new, |(name, _)| brief(name))
         );
         check.verdict = Verdict::Unknown;

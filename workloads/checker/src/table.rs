@@ -231,13 +231,13 @@ const SINGLE: &[CheckerInfo] = &[
     CheckerInfo {
         models: &["total-queue"],
         property: "total-queue",
-        about: "What goes in comes out, at least once; the history drains the queue.",
+        about: "Every enqueued element is dequeued at least once; the history drains the queue.",
         check: total_queue::check,
     },
     CheckerInfo {
         models: &["total-queue"],
         property: "exactly-once",
-        about: "What goes in comes out, once; the history drains the queue.",
+        about: "Every enqueued element is dequeued exactly once; the history drains the queue.",
         check: total_queue::check_exactly_once,
     },
     CheckerInfo {
@@ -249,7 +249,7 @@ const SINGLE: &[CheckerInfo] = &[
     CheckerInfo {
         models: &["lock"],
         property: "mutual-exclusion",
-        about: "No two processes surely hold a lock at once.",
+        about: "No two processes definitely hold a lock at the same time.",
         check: lock::check_exclusion,
     },
     CheckerInfo {
@@ -298,13 +298,13 @@ const SINGLE: &[CheckerInfo] = &[
     CheckerInfo {
         models: &["sequential"],
         property: "sequential",
-        about: "Who sees a client's later write sees its earlier ones.",
+        about: "A reader that sees a client's later write also sees its earlier ones.",
         check: sequential::check_sequential,
     },
     CheckerInfo {
         models: &["comments"],
         property: "strict-serializable",
-        about: "Who sees a write sees all that ended before it began.",
+        about: "A reader that sees a write also sees every write that completed before that write began.",
         check: sequential::check_comments,
     },
     CheckerInfo {
@@ -354,8 +354,7 @@ const fn sequential(models: &'static [&'static str], check: CheckFn) -> CheckerI
 
 /// The row of an object with bounded staleness.
 const fn staleness(models: &'static [&'static str], check: CheckFn) -> CheckerInfo {
-    let about =
-        "Each key is linearizable if reads may be stale by some time; the least is measured.";
+    let about = "Each key is linearizable if reads may be stale by a bounded time; the smallest such bound is reported.";
     CheckerInfo { models, property: "bounded-staleness", about, check }
 }
 

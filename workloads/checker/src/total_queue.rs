@@ -260,7 +260,7 @@ impl<'a> Queue<'a, '_> {
                 Some(_) => vec![
                     format!("A put in {}, once, and nobody else did.", brief(value)),
                     format!("But {came_out}: B took it, and so did C."),
-                    "What is put in once may come out once.".to_owned(),
+                    "An element that is enqueued once may be dequeued only once.".to_owned(),
                 ],
                 None => vec![format!(
                     "{came_out}: {surplus} more than anybody had tried to put in by then."
@@ -292,7 +292,7 @@ impl<'a> Queue<'a, '_> {
             return;
         }
         let end = if members.iter().any(|&it| found_empty(&self.operations[it])) {
-            "The history takes out all there is, so it was lost."
+            "The history drains the queue, so the element was lost."
         } else {
             "No drain or dequeue found the queue empty: unless the test emptied it, the element may \
             still be there."

@@ -32,7 +32,7 @@ const CONDITIONAL: &[&str] =
     &["cas", "acquire", "release", "dequeue", "pop", "delete-min", "delete-max", "transfer"];
 
 /// The end of the summary of a check that had nothing to compare.
-pub(crate) const NOTHING_PROVED: &str = ", so nothing is proved";
+pub(crate) const NOTHING_PROVED: &str = ", so the result is inconclusive";
 
 impl Check {
     /// Whether it is unknown because the history had nothing to compare. Other unknown checks could

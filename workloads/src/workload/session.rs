@@ -6,7 +6,7 @@ use crate::generator::register::{CLIENTS_PER_KEY, RegisterGenerator};
 /// Reads and writes, judged from the view of each client.
 pub const SESSION: Workload = Workload {
     name: "session",
-    about: "Clients read and write single keys, and the four session guarantees are judged one \
+    about: "Clients read and write single keys, and the four session guarantees are checked one \
             at a time: read your writes, monotonic reads, monotonic writes, and writes follow \
             reads. With local reads a client may miss its own last write; the other three must \
             hold as long as its node lives. Finds reads that go back.",

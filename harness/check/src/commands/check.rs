@@ -73,7 +73,7 @@ fn check_files(args: &CheckArgs, version: &str) -> anyhow::Result<Tally> {
     }
     refuse_unknown_kinds(args, jobs.iter().map(|(_, job)| &job.checker))?;
     if jobs.is_empty() {
-        output::note("there is nothing to judge");
+        output::note("there is nothing to check");
     }
     let interrupted = interrupt::listen()?;
     let mut tally = Tally::planned(jobs.len() as u64);
@@ -90,7 +90,7 @@ fn check_files(args: &CheckArgs, version: &str) -> anyhow::Result<Tally> {
         }
     }
     for (file, _) in jobs {
-        text::note(&file.display().to_string(), "not judged");
+        text::note(&file.display().to_string(), "not checked");
     }
     Ok(tally)
 }
@@ -176,7 +176,7 @@ fn jobs_of_parts(args: &CheckArgs, file: &Path, parts: &[Part]) -> anyhow::Resul
     if jobs.is_empty() || args.html.is_some() && jobs.len() > 1 {
         return Err(anyhow!(
             "{run} has several workloads, and the options do not choose one\n\
-            hint: --model with one of {}",
+             hint: pass --model with one of {}",
             Vec::from_iter(models).join(", ")
         ));
     }
@@ -232,7 +232,7 @@ fn judge_and_tell(
     shown::shorten(&mut judged.check);
     if let Some(path) = &args.html {
         let page = page(file, job, &judged, version);
-        std::fs::write(path, page).with_context(|| format!("write {}", path.display()))?;
+        std::fs::write(path, page).with_context(|| format!("cannot write {}", path.display()))?;
     }
     if args.json {
         stdout::print(&json(&name, job, &judged)?, tally);
@@ -242,7 +242,7 @@ fn judge_and_tell(
     }
     match &judged.contradiction {
         Some(contradiction) => {
-            text::note(&format!("error: {name}: a defect of the checker"), contradiction);
+            text::note(&format!("error: {name}: internal error in the checker"), contradiction);
             tally.add(Exit::HarnessFailure);
         }
         None => tally.add(judged.check.verdict.into()),
@@ -315,7 +315,7 @@ fn write_evidence(path: &Path, evidence: &Evidence) -> anyhow::Result<()> {
         sink.write_all(b"\n")?;
         sink.flush()
     };
-    write().with_context(|| format!("write {}", path.display()))
+    write().with_context(|| format!("cannot write {}", path.display()))
 }
 
 /// Width of the terminal in columns.

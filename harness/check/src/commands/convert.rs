@@ -28,7 +28,7 @@ fn convert_and_tell(args: &ConvertArgs) -> anyhow::Result<Tally> {
     let source = if args.to == Target::Jsonl { source.keeping_false() } else { source };
     let to = args.output.as_ref().map_or("stdout".to_owned(), |path| path.display().to_string());
     if args.output.as_ref().is_some_and(|path| source.reads(path)) {
-        return Err(anyhow!("{to} is the history that is read\nhint: write to another file"));
+        return Err(anyhow!("{to} is also the input file\nhint: write to another file"));
     }
     let mut events = source.events()?;
     let first = first_events(&mut events).with_context(|| source.name())?;

@@ -26,9 +26,9 @@ pub fn verify(args: &VerifyArgs) -> anyhow::Result<Tally> {
 
 fn verify_and_tell(args: &VerifyArgs) -> anyhow::Result<Tally> {
     let name = args.evidence.display();
-    let file = File::open(&args.evidence).with_context(|| format!("open {name}"))?;
-    let evidence: Evidence =
-        serde_json::from_reader(BufReader::new(file)).with_context(|| format!("read {name}"))?;
+    let file = File::open(&args.evidence).with_context(|| format!("cannot open {name}"))?;
+    let evidence: Evidence = serde_json::from_reader(BufReader::new(file))
+        .with_context(|| format!("cannot read {name}"))?;
     let source = Source::new(&args.history, &args.reading)?.for_model(&evidence.model);
     let unlimited = Spending::begin(Duration::MAX, usize::MAX, Arc::new(AtomicBool::new(false)));
     let ignores_times =

@@ -84,8 +84,8 @@ impl StepsBack {
             EventOrder::Detect => [time, index].into_iter().flatten().find(|&at| at >= EXAMINED),
         }?;
         Some(format!(
-            "event {number} is older than the one before it, but a stream is judged in the order of \
-            its lines; --order lines says that they are right"
+            "event {number} is older than the one before it, but a stream is checked in the order \
+             of its lines; --order lines says that they are right"
         ))
     }
 }
@@ -104,7 +104,7 @@ fn judge_stream(
 ) -> anyhow::Result<Tally> {
     if watcher.watched() == Watched::Windows {
         output::note(
-            "the latest 20,000 operations are judged together, and up to 100,000 at the end",
+            "the latest 20,000 operations are checked together, and up to 100,000 at the end",
         );
     }
     let pause = if watcher.watched() == Watched::Registers { PAUSE_OF_REGISTERS } else { PAUSE };
@@ -136,7 +136,7 @@ fn judge_stream(
                 }
             }
         })
-        .context("start a thread")?;
+        .context("cannot start a thread")?;
     let mut number = 0;
     let mut violations = 0;
     let mut steps_back = StepsBack::default();
@@ -186,7 +186,7 @@ fn judge_stream(
         verdict = Verdict::Unknown;
     }
     for obstacle in obstacles.iter().take(8) {
-        text::note(&name, &format!("not judged to the end: {obstacle}"));
+        text::note(&name, &format!("not checked to the end: {obstacle}"));
     }
     text::note(
         &name,
@@ -208,7 +208,7 @@ fn watcher(args: &WatchArgs) -> anyhow::Result<Watcher> {
         };
         if let Some(property) = args.property.as_deref().filter(|&name| name != LINEARIZABLE) {
             return Err(anyhow!(
-                "a model of one's own is judged by {LINEARIZABLE}, not {property}"
+                "a custom model can only be checked for {LINEARIZABLE}, not {property}"
             ));
         }
         return Ok(Watcher::with_transitions(&own::load(model)?, initial));
@@ -224,7 +224,7 @@ fn watcher(args: &WatchArgs) -> anyhow::Result<Watcher> {
             }
         }
         anyhow!(
-            "the model {model}{} cannot be judged without the whole history\nhint: one of {}",
+            "the model {model}{} cannot be checked without the whole history\nhint: one of {}",
             args.property.as_ref().map_or(String::new(), |property| format!(" with {property}")),
             able.join(", ")
         )

@@ -110,12 +110,12 @@ impl Jq {
         for output in self.filter.id.run((context, question)) {
             let output = output.map_err(|stop| match stop.get_err() {
                 Ok(error) => error.to_string(),
-                Err(_) => "it called halt".to_owned(),
+                Err(_) => "the filter called `halt`".to_owned(),
             });
             let output = output?.to_string();
             let state = output
                 .parse()
-                .map_err(|_| format!("{output} is not JSON of fewer than 128 levels"))?;
+                .map_err(|_| format!("{output} is not JSON, or is nested 128 levels or deeper"))?;
             states.push(state);
             if states.len() > STATES_MAX {
                 return Err(format!("more than {STATES_MAX} states after one operation"));

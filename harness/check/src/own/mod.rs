@@ -46,7 +46,7 @@ pub(super) fn is_file(model: &str) -> bool {
 pub(super) fn load(model: &str) -> anyhow::Result<Arc<dyn Transitions>> {
     let path = Path::new(model);
     if !path.is_file() {
-        return Err(anyhow!("open the model {model}: there is no such file"));
+        return Err(anyhow!("cannot open the model {model}: there is no such file"));
     }
     Ok(match path.extension() {
         Some(extension) if extension.eq_ignore_ascii_case("jq") => Arc::new(jq::Jq::load(path)?),

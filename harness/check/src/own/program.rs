@@ -38,7 +38,7 @@ impl Program {
     /// Starts the program in a file.
     pub(super) fn start(path: &Path) -> anyhow::Result<Program> {
         if let Some(flaw) = flaw_of_script(path) {
-            return Err(anyhow!("start the model {}: {flaw}", path.display()));
+            return Err(anyhow!("cannot start the model {}: {flaw}", path.display()));
         }
         let full = std::path::absolute(path)?;
         let mut command = Command::new(full);
@@ -53,8 +53,9 @@ impl Program {
         }
         let mut child = command.spawn().map_err(|error| {
             anyhow!(
-                "start the model {}: {error}\nhint: a program must be executable (chmod +x) and \
-                begin with a line such as #!/usr/bin/env python3; a filter for jq must end with .jq",
+                "cannot start the model {}: {error}\n\
+                 hint: a program must be executable (chmod +x) and begin with a line such as \
+                 #!/usr/bin/env python3; a filter for jq must end with .jq",
                 path.display()
             )
         })?;
@@ -94,7 +95,9 @@ impl Transitions for Program {
         let mut question =
             serde_json::to_vec(&Question::new(state, call)).map_err(|error| error.to_string())?;
         question.push(b'\n');
-        let Some(questions) = &mut pipes.questions else { return Err("it has ended".to_owned()) };
+        let Some(questions) = &mut pipes.questions else {
+            return Err("the model's program has exited".to_owned());
+        };
         if questions.write_all(&question).is_err() {
             return Err(pipes.ended());
         }

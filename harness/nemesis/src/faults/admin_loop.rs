@@ -92,7 +92,7 @@ impl Fault for AdminLoop {
         });
         match background {
             Ok(background) => Ok(Installed::new(ActiveLoop { background }, seen, true)),
-            Err(error) => Err(Skipped::new(format!("start a thread: {error}"))),
+            Err(error) => Err(Skipped::new(format!("cannot start a thread: {error}"))),
         }
     }
 }
@@ -156,7 +156,7 @@ impl Tally {
     pub(super) fn failures(&self) -> String {
         match self.errors.keys().next() {
             Some(error) => format!("no command succeeded: {error}"),
-            None => "no leader was there to take a command".to_owned(),
+            None => "there was no leader to receive a command".to_owned(),
         }
     }
 }

@@ -131,7 +131,7 @@ impl Fault for AtEvent {
         _: &mut ChaCha8Rng,
         _: &mut FaultRecord,
     ) -> Result<Installed, Skipped> {
-        Err(Skipped::new("only the tracer of a sealed world can begin it"))
+        Err(Skipped::new("this fault can begin only in a simulated run"))
     }
 }
 

@@ -145,9 +145,9 @@ impl ActiveFault for StoppedClients {
         });
         let clients = counted(self.stopped.len() as u64, "client");
         if moved == 0 && go_on {
-            Observation::Confirmed { evidence, summary: format!("{clients} going on") }
+            Observation::Confirmed { evidence, summary: format!("{clients} resumed") }
         } else {
-            let reason = format!("{moved} of {clients} ended operations while stopped");
+            let reason = format!("{moved} of {clients} completed operations while stopped");
             Observation::Unconfirmed { reason, evidence }
         }
     }

@@ -17,17 +17,17 @@ use crate::record::FaultRecord;
 /// An administrative command, or a command that breaks something and one that repairs it.
 pub const COMMAND: FaultKind = FaultKind {
     name: "command",
-    about: "Runs a command of the description: an administrative one, such as a compaction, or one \
-            that breaks something and later another one that undoes it. Not part of `all`.",
+    about: "Runs a command of the adapter file: an administrative one, such as a compaction, or \
+            one that breaks something and later another one that undoes it. Not part of `all`.",
     help: "\
-How: each [[fault]] of the description has a name; see docs/reference/description.md. `any` picks one, and a step \
-may name one as its variant. An administrative command is given for a random node that answers, again \
-every 100 to 500 ms until the fault heals, and after that until it has succeeded once. Any other has \
-two commands, install and heal, which must end within 30 s.
-Evidence: the command ends with status 0. The record has a part of its output. The command \
-itself must check that its fault has an effect, and exit with another status if not.
-Finds: depends on the command. Meant for the specific weaknesses of a system, such as a crash during \
-a defragmentation, and for clusters that the harness does not run (--system external).",
+How: each [[fault]] of the adapter file has a name; see docs/reference/description.md. `any` \
+picks one, and a step may name one as its variant. An administrative command is given for a \
+random node that answers, again every 100 to 500 ms until the fault heals, and after that until \
+it has succeeded once. Any other has two commands, install and heal, which must end within 30 s.
+Evidence: the command ends with status 0. The record has a part of its output. The command itself \
+must check that its fault has an effect, and exit with another status if not.
+Finds: depends on the command. Meant for the specific weaknesses of a system, such as a crash \
+during a defragmentation, and for clusters that the harness does not run (--system external).",
     nodes_min: 1,
     forgets: false,
     requirements: &[Requirement::Commands],
@@ -43,8 +43,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(10);
 /// Characters of the output of a command that are kept.
 const OUTPUT_MAX: usize = 2_000;
 /// Ends the error of a fault that is not known to work in a sealed world.
-const SEALED_HINT: &str = " (a sealed world has no other machines and no firewall; if the fault needs \
-    them, give it `sealed = false`)";
+const SEALED_HINT: &str = " (a simulation has no other machines and no firewall; if the fault \
+                           needs them, give it `sealed = false`)";
 
 /// The variant for the `[[fault]]` of this name; none for other kinds. See [`check_command`].
 pub fn named_command(kind: &FaultKind, name: &str) -> Option<Arc<dyn Fault>> {
@@ -73,7 +73,7 @@ fn candidates<'a>(
     let Some(&first) = meant.first() else {
         let names: Vec<String> = faults.iter().map(|fault| format!("{:?}", fault.name)).collect();
         return Err(format!(
-            "the description has no [[fault]] named {variant:?}\nhint: one of {}",
+            "the adapter file has no [[fault]] named {variant:?}\nhint: one of {}",
             names.join(", ")
         ));
     };
@@ -83,7 +83,7 @@ fn candidates<'a>(
     }
     if meant.is_empty() {
         return Err(format!(
-            "the [[fault]] {:?} has `sealed = false`\nhint: --world real",
+            "the [[fault]] {:?} has `sealed = false`\nhint: use --world real",
             first.name
         ));
     }

@@ -32,33 +32,35 @@ likely, and otherwise each byte; parts with only zeros are avoided. Files that c
 last two seconds are spared, because lost records at the end of a log look like a torn write. \
 Then the nodes are started. A node may refuse to start or exit later, and may log errors while \
 the fault lasts. When the fault heals, the node is killed if it runs, the same bit or end is \
-restored unless the node has written or removed the file since, and the node is started again. \
-A node that refuses to start both times stays down; the cluster then does not recover.
-`flip-running` flips one bit, and `scatter-running` 64 bits, in the files of a node that keeps running. \
-The node may exit or log errors. When the fault heals, the node restarts with the bits restored. \
-Name these variants in a step, such as --step '5s for 5s: corrupt-file leader, flip-running'. \
-`hunt` uses them too, but --faults does not.
-`others-away`: a minority is killed, so that it lags. After 0.4 s of writes the rest is killed, and \
-one of those is damaged. It starts with the lagging nodes; the nodes with the good copies start \
-when the fault heals. `flip-newest` and `zero-newest` hit the last bytes that the node wrote, which \
-are found by comparing its files with their content before the writes. `remove-file` and \
-`remove-folder` mostly take a file with such bytes or a folder around it, and otherwise any. The \
-data is put back only if the node does not serve.
-`spread`: a majority takes a snapshot, and the others are killed. After 0.4 s of writes the majority \
-is killed, and a bit flips in another file of the state on each of those. All start again. The \
-lagging nodes have the old data and the logs of the others have the new writes, so the cluster must \
-serve with the damage in place. A node that has taken another snapshot meanwhile is spared.
-`last-copy`: all members but one are removed, and that one restarts with a flipped bit in its state. \
-When the fault heals, the bit is put right and the members are added again; nothing may be lost.
-Systems other than the store get `others-away` for these two. All these variants are chosen only for a turn of \
-2.8 s without other faults, and not with --keep-quorum.
-Evidence: the file on the disk differs, or is gone. The record also has whether the node started on it. \
-Damage in a place that is never read rightly stays unnoticed.
+restored unless the node has written or removed the file since, and the node is started again. A \
+node that refuses to start both times stays down; the cluster then does not recover.
+`flip-running` flips one bit, and `scatter-running` 64 bits, in the files of a node that keeps \
+running. The node may exit or log errors. When the fault heals, the node restarts with the bits \
+restored. Name these variants in a step, such as --step '5s for 5s: corrupt-file leader, \
+flip-running'. `hunt` uses them too, but --faults does not.
+`others-away`: a minority is killed, so that it lags. After 0.4 s of writes the rest is killed, \
+and one of those is damaged. It starts with the lagging nodes; the nodes with the good copies \
+start when the fault heals. `flip-newest` and `zero-newest` hit the last bytes that the node \
+wrote, which are found by comparing its files with their content before the writes. `remove-file` \
+and `remove-folder` mostly take a file with such bytes or a folder around it, and otherwise any. \
+The data is put back only if the node does not serve.
+`spread`: a majority takes a snapshot, and the others are killed. After 0.4 s of writes the \
+majority is killed, and a bit flips in another file of the state on each of those. All start \
+again. The lagging nodes have the old data and the logs of the others have the new writes, so the \
+cluster must serve with the damage in place. A node that has taken another snapshot meanwhile is \
+spared.
+`last-copy`: all members but one are removed, and that one restarts with a flipped bit in its \
+state. When the fault heals, the bit is restored and the members are added again; nothing may be \
+lost.
+Systems other than the store get `others-away` for these two. All these variants are chosen only \
+for a slot of 2.8 s without other faults, and not with --keep-quorum.
+Evidence: the file on the disk differs, or is gone. The record also has whether the node started \
+on it. Damage in a place that is never read rightly stays unnoticed.
 Finds: records and blocks without checksums, or with checksums that are not checked; and logs \
 that are silently truncated at the damage, which loses votes and entries.
-Except for `spread` and `last-copy` it damages at most a minority, and always only after the nodes that were damaged before have caught up, so \
-that good copies remain. Needs --storage rocksdb and FUSE \
-(see `doctor`).",
+Except for `spread` and `last-copy` it damages at most a minority, and always only after the \
+nodes that were damaged before have caught up, so that good copies remain. Needs --storage \
+rocksdb and FUSE (see `doctor`).",
     nodes_min: 3,
     forgets: true,
     requirements: &[Requirement::Disk],
@@ -194,7 +196,7 @@ impl ActiveFault for Refusing {
     fn heal(self: Box<Self>, context: &FaultContext<'_>, _: &mut FaultRecord) -> Observation {
         self.0.iter().for_each(|&node| context.control.excuse_end(node));
         let names: Vec<String> = self.0.iter().map(NodeId::to_string).collect();
-        let reason = format!("{} refused to start also after the repair", names.join(", "));
+        let reason = format!("{} refused to start even after the repair", names.join(", "));
         Observation::Deferred { reason, fault: self }
     }
 }
@@ -233,9 +235,9 @@ impl ActiveFault for Corrupt {
             let back = repaired.and_then(|is| Ok((is, context.control.restart(node)?)));
             match back {
                 Ok((is_repaired, state)) => {
-                    let done = if is_repaired { "was put back" } else { "is not there any more" };
+                    let done = if is_repaired { "was restored" } else { "no longer exists" };
                     let done = match damage {
-                        Some(_) => format!("what was damaged {done}"),
+                        Some(_) => format!("the damaged data {done}"),
                         None => "nothing was damaged".to_owned(),
                     };
                     sentences.push(format!("{node}: {reaction}; {done}"));
@@ -244,7 +246,7 @@ impl ActiveFault for Corrupt {
                     evidence.insert(node.to_string(), seen);
                 }
                 Err(error) => {
-                    record.heal_failure = Some(format!("bring {node} back: {error}"));
+                    record.heal_failure = Some(format!("cannot restart {node}: {error}"));
                 }
             }
         }

@@ -101,7 +101,7 @@ pub(super) fn heal_cut(
     let healed = claim.release();
     record.healed_time = Some(context.now());
     if let Err(error) = healed {
-        let reason = format!("heal the cut: {error}");
+        let reason = format!("cannot heal the partition: {error}");
         record.heal_failure = Some(reason.clone());
         return Observation::Unconfirmed { reason, evidence: json!({}) };
     }
@@ -114,7 +114,7 @@ pub(super) fn heal_cut(
     let probes = match probed {
         Ok(probes) => probes,
         Err(error) => {
-            let reason = format!("probe the healed links: {error}");
+            let reason = format!("cannot probe the healed links: {error}");
             return Observation::Unconfirmed { reason, evidence: json!({}) };
         }
     };
@@ -150,7 +150,7 @@ pub(super) fn probe_cut(
     let (cut_probes, open_probes) = match probed {
         Ok(probes) => probes,
         Err(error) => {
-            let reason = format!("probe the cut links: {error}");
+            let reason = format!("cannot probe the cut links: {error}");
             return Observation::Unconfirmed { reason, evidence: json!({}) };
         }
     };

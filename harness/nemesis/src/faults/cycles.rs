@@ -285,7 +285,7 @@ impl ActiveFault for ActiveCycles {
         let done = self.background.and_then(Background::stop);
         let mut problems = match &done {
             Some(done) => done.problems.clone(),
-            None => vec!["the thread that restarted the nodes ended by itself".to_owned()],
+            None => vec!["the thread that restarted the nodes exited unexpectedly".to_owned()],
         };
         for &node in &self.nodes {
             let state = match context.platform.process().state(node) {
@@ -296,7 +296,7 @@ impl ActiveFault for ActiveCycles {
                 Ok(ProcessState::Running { .. }) => {}
                 Ok(state) => problems.push(format!("{node} is {state:?}")),
                 Err(error) => {
-                    let reason = format!("bring {node} back: {error}");
+                    let reason = format!("cannot restart {node}: {error}");
                     record.heal_failure = Some(reason.clone());
                     problems.push(reason);
                 }

@@ -9,7 +9,7 @@ use crate::fault::{FaultKind, Requirement};
 pub const DISK_FULL: FaultKind = FaultKind {
     name: "disk-full",
     about: "Fills the disks of some nodes for a while: new files and longer files fail with \
-            ENOSPC. A node that exits is restarted when there is room.",
+            ENOSPC. A node that exits is restarted when there is free space again.",
     help: "\
 How: the data directory is on a file system of the harness (FUSE), which refuses new files and \
 directories, and writes beyond the end of a file, with ENOSPC. As on a real disk, existing data \

@@ -83,7 +83,7 @@ impl Fault for OnFollower {
             context.nodes.iter().filter(|node| Some(**node) != leader && !held.contains(node));
         let fault = free.choose(rng).and_then(|node| self.0.get(usize::from(node.0) - 1));
         fault
-            .ok_or_else(|| Skipped::new("other faults hold every follower"))?
+            .ok_or_else(|| Skipped::new("every follower is already affected by another fault"))?
             .install(context, rng, record)
     }
 }
@@ -145,7 +145,7 @@ impl Partition {
             "outgoing" if groups.len() <= 2 => Direction::Outgoing,
             other => {
                 return Err(format!(
-                    "{other:?} is no direction of this partition\nhint: both; for two sides also incoming or outgoing"
+                    "{other:?} is not a valid direction for this partition\nhint: use both, or with two sides incoming or outgoing"
                 ));
             }
         };
@@ -200,7 +200,7 @@ impl Fault for Partition {
     ) -> Result<Installed, Skipped> {
         let links = self.links(context.nodes);
         if links.is_empty() {
-            return Err(Skipped::new("no other node can get this fault"));
+            return Err(Skipped::new("no other node is eligible for this fault"));
         }
         record.targets =
             self.groups.iter().min_by_key(|group| group.len()).cloned().unwrap_or_default();

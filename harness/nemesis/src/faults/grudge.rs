@@ -84,7 +84,7 @@ pub(super) enum GrudgeError {
         found: usize,
     },
     /// The shape needs a leader, and none is known.
-    #[error("no leader among the nodes is known")]
+    #[error("no node is known to be the leader")]
     NoLeader,
 }
 

@@ -26,10 +26,10 @@ pub const HOLD: FaultKind = FaultKind {
             Finds code that trusts a vote or an acknowledgement of an earlier term.",
     help: "\
 How: a switch in the harness queues the packets, and releases them in order. Needs --platform \
-namespaces --fabric nftables, or a sealed run.
-Links: from the leader to one node, from one node to the leader, or between two random nodes. A step \
-can name them, as in `hold n1 to n2`. With `until election` the hold ends early, once another node \
-leads.
+namespaces --fabric nftables, or a simulated run.
+Links: from the leader to one node, from one node to the leader, or between two random nodes. A \
+step can name them, as in `hold n1 to n2`. With `until election` the hold ends early, once \
+another node leads.
 Evidence: probe packets do not arrive during the fault, and do after it.
 Finds: late votes, acknowledgements, entries and snapshots that are taken for new messages.
 With --keep-quorum: all variants, on three nodes or more.",
@@ -114,8 +114,9 @@ impl Fault for Hold {
             self.until_election || matches!(self.route, Route::FromLeader | Route::ToLeader);
         let leader = needs_leader.then(|| context.leader()).flatten();
         let links = all_links(context.nodes).filter(|link| self.route.includes(*link, leader));
-        let link @ (from, to) =
-            links.choose(rng).ok_or_else(|| Skipped::new("no such link can get this fault"))?;
+        let link @ (from, to) = links
+            .choose(rng)
+            .ok_or_else(|| Skipped::new("no such link is eligible for this fault"))?;
         record.description = format!("hold: packets from {from} to {to}");
         record.targets = vec![from, to];
         record.parameters = json!({ "links": link_names([&link]) });
@@ -140,7 +141,7 @@ fn probe(claim: &NetworkClaim, link: Link) -> Observation {
             };
         }
         Ok(_) => "probes still arrived".to_owned(),
-        Err(error) => format!("probe the link: {error}"),
+        Err(error) => format!("cannot probe the link: {error}"),
     };
     Observation::Unconfirmed { reason, evidence: json!({}) }
 }

@@ -106,13 +106,13 @@ impl ActiveFault for Shrunk {
         }
         let restore = |&node: &NodeId| Changes::new(context, TIMEOUT).restore(node, &self.before);
         if let Err(reason) = self.others.iter().try_for_each(restore) {
-            let reason = format!("add the members again: {reason}");
+            let reason = format!("cannot add the members again: {reason}");
             return Observation::Deferred { reason, fault: self };
         }
         record.healed_time = Some(context.now());
         Observation::Confirmed {
             evidence: json!({ self.last.to_string(): { "reaction": reaction } }),
-            summary: format!("the bit was put right, and {} vote again", names(&self.others)),
+            summary: format!("the bit was restored, and {} vote again", names(&self.others)),
         }
     }
 }

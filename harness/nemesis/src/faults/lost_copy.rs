@@ -182,7 +182,7 @@ impl ActiveFault for Away {
         record.healed_time = Some(context.now());
         let is_repaired = repaired == Ok(true);
         let seen = json!({ "reaction": before, "repaired": is_repaired });
-        let done = if is_repaired { "its data was put back" } else { "the damage stays" };
+        let done = if is_repaired { "its data was restored" } else { "the damage stays" };
         Observation::Confirmed {
             evidence: json!(BTreeMap::from([(node.to_string(), seen)])),
             summary: format!("{done}; {} started again", names(&self.good)),
@@ -198,7 +198,7 @@ pub(super) fn take_all(
 ) -> Result<Vec<NodeId>, Skipped> {
     let leader = context.control.leader();
     let mut nodes = context.holds.take(context.index, |held| match held.first() {
-        Some(node) => Err(format!("another fault holds {node}")),
+        Some(node) => Err(format!("{node} is already affected by another fault")),
         None => Ok(context.nodes.to_vec()),
     })?;
     if let Some(node) = nodes.iter().find(|&&node| has_ended(node, context)) {

@@ -27,16 +27,17 @@ fault heals. `replace`: a node is removed and killed, and its data is deleted; w
 heals, it is started to join, and added. `demote`: voters become learners, and are promoted when \
 the fault heals. Each change is repeated for some seconds until the list of members shows it. If \
 another fault prevents a change, it is made when that fault heals.
-`newcomer-leads`, with five nodes or more: a voter is killed; another node is replaced by an empty \
-one with an id that no other command line has, and gets the leadership. When the fault heals, the \
-voter starts with its old command line and must catch up. Only the store gets new ids; other \
-systems get `replace` instead. It is chosen only for a turn of 2.8 s without other faults.
+`newcomer-leads`, with five nodes or more: a voter is killed; another node is replaced by an \
+empty one with an id that no other command line has, and gets the leadership. When the fault \
+heals, the voter starts with its old command line and must catch up. Only the store gets new ids; \
+other systems get `replace` instead. It is chosen only for a slot of 2.8 s without other faults.
 Evidence: the leader's list of members, before, during and after the fault.
 Finds: removed nodes that still answer, vote or disturb; new members that count before they have \
-all data; voters that refuse a leader whose addition they missed; and configurations that are lost by a change of leaders or a snapshot.
+all data; voters that refuse a leader whose addition they missed; and configurations that are \
+lost by a change of leaders or a snapshot.
 At most a minority of the nodes is removed or demoted at a time.
-Needs the operator commands, and a platform on which all nodes know a node by the same address \
-(not loopback). Needs --storage rocksdb.",
+Needs the admin commands in [operators], and a platform on which all nodes know a node by the \
+same address (not loopback). Needs --storage rocksdb.",
     nodes_min: 3,
     forgets: true,
     requirements: &[],

@@ -82,7 +82,7 @@ impl Mover {
             match changed {
                 Ok(()) => progress.steps += 1,
                 Err(error) => {
-                    progress.problem = Some(format!("cut other links: {error}"));
+                    progress.problem = Some(format!("cannot cut other links: {error}"));
                     return;
                 }
             }

@@ -56,7 +56,9 @@ impl Fault for Newcomer {
             let is_free = |node: &NodeId| !held.contains(node) && Some(*node) != leader;
             let mut free: Vec<NodeId> = context.nodes.iter().copied().filter(is_free).collect();
             free.shuffle(rng);
-            free.get(..2).map(<[NodeId]>::to_vec).ok_or("no two followers are free".to_owned())
+            free.get(..2)
+                .map(<[NodeId]>::to_vec)
+                .ok_or("there are no two followers without a fault".to_owned())
         })?;
         let new = nodes[0];
         let absent = nodes[1];
@@ -117,7 +119,7 @@ impl ActiveFault for Absent {
         let state = match context.control.restart(node) {
             Ok(state) => state,
             Err(error) => {
-                let reason = format!("bring {node} back: {error}");
+                let reason = format!("cannot restart {node}: {error}");
                 record.heal_failure = Some(reason.clone());
                 return Observation::Unconfirmed { reason, evidence: json!({}) };
             }

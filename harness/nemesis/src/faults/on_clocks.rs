@@ -139,7 +139,9 @@ impl ActiveFault for ActiveOnClocks {
                     record.heal_failure = Some(reason.clone());
                     problems.push(reason);
                 }
-                None => problems.push(format!("the clock of {node} is no longer under control")),
+                None => {
+                    problems.push(format!("the harness no longer controls the clock of {node}"))
+                }
             }
         }
         record.healed_time = Some(context.now());
@@ -151,7 +153,7 @@ fn set_right(clocks: &dyn Clocks, node: NodeId) -> Result<Change, String> {
     let before = clocks.current(node).ok_or_else(|| format!("{node} has no clock"))?;
     let after = clocks
         .set(node, ClockSetting::TRUE)
-        .map_err(|error| format!("set the clock of {node} right: {error}"))?;
+        .map_err(|error| format!("cannot reset the clock of {node}: {error}"))?;
     Ok(Change { node, before, after })
 }
 
@@ -278,7 +280,10 @@ fn ask(
     while !seen.iter().all(|readings| change.is_confirmed_by(readings)) {
         if Instant::now() >= deadline {
             return match last.filter(|&last| change.fit(last) == Fit::Contradicts) {
-                Some(last) => Err(format!("{node} shows {}, against the setting", in_words(last))),
+                Some(last) => Err(format!(
+                    "{node} shows {}, which does not match the injected clock fault",
+                    in_words(last)
+                )),
                 None => Ok(None),
             };
         }

@@ -169,7 +169,9 @@ impl Symptom {
                 Err(error) if error.kind() == io::ErrorKind::StorageFull => {
                     Ok((format!("a new file was refused: {error}"), None))
                 }
-                Err(error) => Err(format!("a new file was refused otherwise: {error}")),
+                Err(error) => {
+                    Err(format!("a new file was refused with an unexpected error: {error}"))
+                }
                 Ok(()) => Err("a new file was accepted".to_owned()),
             },
             Symptom::FailingWrites => (1..=ATTEMPTS_MAX)
@@ -177,14 +179,14 @@ impl Symptom {
                 .map(|(attempt, error)| {
                     (format!("write {attempt} of a probe failed: {error}"), None)
                 })
-                .ok_or_else(|| format!("{ATTEMPTS_MAX} writes went well")),
+                .ok_or_else(|| format!("{ATTEMPTS_MAX} writes succeeded")),
             Symptom::FailingSyncs => {
                 for attempt in 1..=ATTEMPTS_MAX {
                     if let (Err(error), _) = sync()? {
                         return Ok((format!("sync {attempt} of a probe failed: {error}"), None));
                     }
                 }
-                Err(format!("{ATTEMPTS_MAX} syncs went well"))
+                Err(format!("{ATTEMPTS_MAX} syncs succeeded"))
             }
             Symptom::SlowSync(least) => match sync()? {
                 (Ok(()), took) if took >= least => Ok((format!("a sync took {took:.0?}"), None)),
@@ -229,7 +231,7 @@ impl ActiveFault for ActiveOnDisks {
             let has_crashed = context.holds.was_taken_over(context.index, node);
             let healed = if belongs_to_other_fault(node, context) {
                 // A probe could meet the disk while a power loss mounts it again.
-                Ok(format!("{node} is down by another fault"))
+                Ok(format!("{node} is down because of another fault"))
             } else {
                 self.is_sound(node, disk, has_crashed)
                     .and_then(|()| bring_back(node, done, deadline, context))
@@ -238,7 +240,7 @@ impl ActiveFault for ActiveOnDisks {
                 Ok(sentence) => sentences.push(sentence),
                 Err(HealProblem::Unconfirmed(reason)) => problems.push(format!("{node}: {reason}")),
                 Err(HealProblem::NotStarted(reason)) => {
-                    let reason = format!("bring {node} back: {reason}");
+                    let reason = format!("cannot restart {node}: {reason}");
                     record.heal_failure = Some(reason.clone());
                     problems.push(reason);
                 }
@@ -274,7 +276,7 @@ impl ActiveOnDisks {
         match probe.wait(PATIENCE) {
             Some((Ok(()), _)) => {}
             Some((Err(error), _)) => return Err(unclear(format!("an fsync still fails: {error}"))),
-            None => return Err(unclear("a sync hangs still".to_owned())),
+            None => return Err(unclear("a sync still hangs".to_owned())),
         }
         disk.probe_room().map_err(|error| unclear(format!("a new file is still refused: {error}")))
     }
@@ -313,12 +315,12 @@ fn bring_back(
     let restart = |how: &str| {
         let restarted = context.control.restart(node);
         restarted.map_err(|error| HealProblem::NotStarted(error.to_string()))?;
-        Ok(format!("{node} gave up ({how}) and was started again"))
+        Ok(format!("{node} exited ({how}) and was started again"))
     };
     match process.state(node) {
         // A kill may have come during the wait.
         _ if belongs_to_other_fault(node, context) => {
-            Ok(format!("{node} is down by another fault"))
+            Ok(format!("{node} is down because of another fault"))
         }
         ProcessState::Gone { status: Some(status) }
             if status == EXIT_STORAGE
@@ -336,7 +338,7 @@ fn bring_back(
                     return restart("with a panic");
                 }
             }
-            Ok(format!("{node} went on"))
+            Ok(format!("{node} kept running"))
         }
     }
 }

@@ -154,7 +154,7 @@ impl ActiveFault for ActiveOnLinks {
         record.healed_time = Some(context.now());
         let evidence = json!({ "meanwhile": counts });
         if let Err(error) = healed {
-            let reason = format!("heal the links: {error}");
+            let reason = format!("cannot heal the links: {error}");
             record.heal_failure = Some(reason.clone());
             return Observation::Unconfirmed { reason, evidence };
         }
@@ -206,7 +206,7 @@ impl LinkProbes<'_> {
             .claim
             .fabric()
             .measure(&self.links, train)
-            .map_err(|error: PlatformError| format!("probe the links: {error}"))?;
+            .map_err(|error: PlatformError| format!("cannot probe the links: {error}"))?;
         self.evidence["measured"] = json!(Pooled::of(&measured));
         if self.links.len() == 1 {
             self.evidence["links"] = json!(measured);
@@ -309,9 +309,9 @@ impl Counts {
         }
         let packets = counted(packets, "packet");
         if parts.is_empty() {
-            format!("{packets} met it")
+            format!("{packets} affected")
         } else {
-            format!("{packets} met it: {}", parts.join(", "))
+            format!("{packets} affected: {}", parts.join(", "))
         }
     }
 }

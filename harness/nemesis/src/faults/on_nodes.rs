@@ -174,7 +174,7 @@ impl<A: NodeAction> ActiveFault for ActiveOnNodes<A> {
                 }
                 Ok(state) => problems.push(format!("{node} is {state:?}")),
                 Err(error) => {
-                    let reason = format!("bring {node} back: {error}");
+                    let reason = format!("cannot restart {node}: {error}");
                     record.heal_failure = Some(reason.clone());
                     problems.push(reason);
                 }

@@ -156,7 +156,7 @@ impl Fault for Partial {
         let shape = self.0;
         record.description = format!("partial: {shape}");
         let Some(leader) = context.leader() else {
-            return Err(Skipped::new("no leader among the nodes is known"));
+            return Err(Skipped::new("no node is known to be the leader"));
         };
         let drawn = draw(shape, leader, context.nodes, rng);
         record.description = format!("partial: {shape}: {}", drawn.words);

@@ -39,7 +39,7 @@ pub(super) struct Pause;
 impl NodeAction for Pause {
     const VERB: &'static str = "pause";
     const ACTED: &'static str = "stopped";
-    const UNDONE: &'static str = "going on as";
+    const UNDONE: &'static str = "resumed as";
 
     fn act(self, node: NodeId, context: &FaultContext<'_>) -> Result<ProcessState, PlatformError> {
         context.platform.process().pause(node)

@@ -195,14 +195,14 @@ impl ActiveFault for PoweredOff {
         let mut states = BTreeMap::new();
         let mut problems = Vec::new();
         if let Err(error) = self.claim.release() {
-            let reason = format!("connect the nodes again: {error}");
+            let reason = format!("cannot connect the nodes again: {error}");
             record.heal_failure = Some(reason.clone());
             problems.push(reason);
         }
         for (&node, before) in &self.before {
             // On such a disk the node might misbehave in a way that no power loss causes.
             if let Some(reason) = self.broken.get(&node) {
-                record.heal_failure = Some(format!("bring {node} back: {reason}"));
+                record.heal_failure = Some(format!("cannot restart {node}: {reason}"));
                 continue;
             }
             match context.control.restart(node) {
@@ -211,7 +211,7 @@ impl ActiveFault for PoweredOff {
                 }
                 Ok(state) => problems.push(format!("{node} is {state:?}")),
                 Err(error) => {
-                    let reason = format!("bring {node} back: {error}");
+                    let reason = format!("cannot restart {node}: {error}");
                     record.heal_failure = Some(reason.clone());
                     problems.push(reason);
                 }

@@ -45,7 +45,7 @@ impl Roster {
         let stays = |node: &&NodeId| !taken.contains(node) && !held.contains(node);
         for (group, members) in &roster.0 {
             if !members.values().all(|role| role.votes()) {
-                return Err("not every member votes: a change of members is under way".to_owned());
+                return Err("not every member votes: a membership change is under way".to_owned());
             }
             let (left, all) = (members.keys().filter(stays).count(), members.len());
             if left <= all / 2 {
@@ -180,7 +180,9 @@ impl<'a> Changes<'a> {
             match self.context.control.members(group) {
                 Ok(members) => match next(&members) {
                     NextStep::Done => return Ok(()),
-                    NextStep::Wait => self.reason = Some("another change is under way".to_owned()),
+                    NextStep::Wait => {
+                        self.reason = Some("another membership change is in progress".to_owned())
+                    }
                     NextStep::Ask(change) => self.ask(group, AdminAction::ChangeMembers(change)),
                     NextStep::Transfer(to) => {
                         self.ask(group, AdminAction::Transfer { to: Some(to) });
@@ -192,7 +194,7 @@ impl<'a> Changes<'a> {
                 return Err(self
                     .reason
                     .clone()
-                    .unwrap_or_else(|| "the change takes too long".to_owned()));
+                    .unwrap_or_else(|| "the membership change timed out".to_owned()));
             }
             std::thread::sleep(PAUSE);
         }
@@ -227,8 +229,8 @@ pub(super) fn check_members_can_change(context: &FaultContext<'_>) -> Result<(),
         return Ok(());
     }
     Err(format!(
-        "on platform {} each node reaches its peers at addresses of its own, and a change of \
-        members would give all nodes the same ones",
+        "on platform {} each node reaches its peers at different addresses, but a membership \
+         change would give all nodes the same ones",
         context.platform.name()
     ))
 }

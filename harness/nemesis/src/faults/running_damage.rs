@@ -162,7 +162,7 @@ impl ActiveFault for Damaged {
                     let seen = json!({ "reaction": reaction, "restored": restored });
                     evidence.insert(node.to_string(), seen);
                 }
-                Err(error) => record.heal_failure = Some(format!("bring {node} back: {error}")),
+                Err(error) => record.heal_failure = Some(format!("cannot restart {node}: {error}")),
             }
         }
         // A node may have copied the damage to another file, and notice it only at this start.

@@ -157,7 +157,7 @@ impl Selector {
         let mut free: Vec<NodeId> =
             nodes.iter().copied().filter(|node| !held.contains(node)).collect();
         if free.is_empty() {
-            return Err("another fault holds every node".to_owned());
+            return Err("every node is already affected by another fault".to_owned());
         }
         if self == Selector::Leader {
             // Without a leader a random node will do: the fault is about the moment, not the role.
@@ -216,7 +216,7 @@ fn disk_sharers(nodes: &[NodeId], context: &FaultContext<'_>) -> BTreeSet<NodeId
 
 fn unless_held(nodes: &[NodeId], held: &BTreeSet<NodeId>) -> Result<Vec<NodeId>, String> {
     match nodes.iter().find(|node| held.contains(node)) {
-        Some(node) => Err(format!("another fault holds {node}")),
+        Some(node) => Err(format!("{node} is already affected by another fault")),
         None => Ok(nodes.to_vec()),
     }
 }

@@ -171,7 +171,7 @@ impl Tally {
             let late_ms = LATE_COUNT_MAX.as_millis() as u64 * stops.stops;
             if stops.used_while_stopped_ms > late_ms {
                 let used = stops.used_while_stopped_ms;
-                problems.push(format!("{node} used {used} ms of a processor while it was stopped"));
+                problems.push(format!("{node} used {used} ms of CPU time while it was stopped"));
             }
         }
         if !problems.is_empty() {
@@ -220,7 +220,7 @@ impl ActiveFault for ActiveSlow {
                 done.seen("in all stopped")
             }
             None => Observation::Unconfirmed {
-                reason: "the thread that slowed the nodes ended by itself".to_owned(),
+                reason: "the thread that slowed the nodes exited unexpectedly".to_owned(),
                 evidence: json!({}),
             },
         }

@@ -23,7 +23,7 @@ Finds: writes that are lost during a snapshot; followers that need compacted ent
 with a partition or a pause); and wrong restarts from a snapshot and the log after it (together \
 with a kill).
 Nodes keep running, so a quorum is always left. Works together with every other fault. Needs the \
-operator commands.",
+admin commands in [operators].",
     nodes_min: 1,
     forgets: false,
     requirements: &[],

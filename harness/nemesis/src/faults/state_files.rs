@@ -41,7 +41,7 @@ impl Flips {
             let matching: Vec<_> = files.iter().filter(|file| matches(pattern, file)).collect();
             matching.choose(rng).copied()
         });
-        let file = file.ok_or_else(|| format!("{node} has no file of a state"))?;
+        let file = file.ok_or_else(|| format!("{node} has no state file"))?;
         let damage = disk.flip_bit(file, rng).map_err(|error| format!("{node}: {error}"))?;
         context.control.excuse_errors(node, true);
         self.0.insert(node, Flip { disk, damage });

@@ -10,7 +10,7 @@ use crate::fault::{Fault, FaultKind};
 /// Transfers of leadership by operator commands.
 pub const TRANSFER: FaultKind = FaultKind {
     name: "transfer",
-    about: "Hands leadership over, again and again, by operators' commands. Finds requests and \
+    about: "Hands leadership over, again and again, with admin commands. Finds requests and \
             leases that get lost between two leaders.",
     help: "\
 How: the leader of each group is told to hand leadership over, again every 0.2 to 1.2 s until the \
@@ -21,7 +21,7 @@ number of each.
 Finds: reads and writes that are lost in flight when the leader changes without a failure; leases \
 that the old leader does not give up; and refused requests that take effect all the same.
 Nodes keep running, so a quorum is always left. Works together with every other fault; some \
-commands then fail, which the record counts. Needs the operator commands.",
+commands then fail, which the record counts. Needs the admin commands in [operators].",
     nodes_min: 2,
     forgets: false,
     requirements: &[],

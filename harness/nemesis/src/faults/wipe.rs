@@ -23,17 +23,17 @@ pub const WIPE: FaultKind = FaultKind {
     help: "\
 How: SIGKILL, and the data directory is emptied. `stays-away`: the node is not started until the \
 fault heals. `comes-as-before`: the node is started at once without data, as the voter that it \
-was, which a system must refuse; it runs for 2.5 s at least, so that it meets the others. When the \
-fault heals, the node is stopped, its data is deleted once more, and it is removed from the members, \
-started and added again. The fault ends when the node votes.
+was, which a system must refuse; it runs for 2.5 s at least, so that it meets the others. When \
+the fault heals, the node is stopped, its data is deleted once more, and it is removed from the \
+members, started and added again. The fault ends when the node votes.
 Evidence: the number of deleted bytes, and the leader's list of members before and after.
 Always keeps a good copy: at most a minority of the nodes is wiped at a time, and only if a \
 majority is left that no other fault holds.
 Finds: nodes that vote again without remembering their votes, incomplete snapshots, and new \
 members that count too early. With little data a new member receives the log; with \
 --snapshot-entries 200 it receives a snapshot.
-Needs the operator commands, and a platform on which all nodes know a node by the same address \
-(not loopback). Needs --storage rocksdb.",
+Needs the admin commands in [operators], and a platform on which all nodes know a node by the \
+same address (not loopback). Needs --storage rocksdb.",
     nodes_min: 3,
     forgets: true,
     requirements: &[],
@@ -145,7 +145,7 @@ impl Wiped {
         }
         let mut changes = Changes::repair(context, RETURN_PATIENCE);
         while let Some(&node) = self.waiting.last() {
-            let failed = |error: PlatformError| format!("bring {node} back: {error}");
+            let failed = |error: PlatformError| format!("cannot restart {node}: {error}");
             // Anything that the node wrote since then comes from a member without its votes.
             empty(context, node).map_err(failed)?;
             changes.remove(node, &self.before)?;

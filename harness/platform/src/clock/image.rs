@@ -32,5 +32,5 @@ pub(super) fn bytes() -> Result<&'static [u8], PlatformError> {
 /// Always fails.
 #[cfg(not(target_arch = "x86_64"))]
 pub(super) fn bytes() -> Result<&'static [u8], PlatformError> {
-    Err(PlatformError::Unsupported("clocks of nodes can be set on x86-64 only".to_owned()))
+    Err(PlatformError::Unsupported("clock faults work only on x86-64".to_owned()))
 }

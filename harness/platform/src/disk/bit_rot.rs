@@ -93,7 +93,10 @@ impl BitRot {
             let is_visible = around.is_in(&file);
             self.flips.push(Flip { file: name.clone(), offset, bit, around, stored });
             if !is_visible? {
-                return Err(io::Error::other(format!("{} does not show the flip", name.display())));
+                return Err(io::Error::other(format!(
+                    "the flipped bit is not visible in {}",
+                    name.display()
+                )));
             }
         }
         Ok(())

@@ -83,7 +83,7 @@ impl Device for FuseDevice {
         let why = match mounted.take_if(|mounted| !mounted.is_served()) {
             Some(dead) => dead.give_up(),
             None if mounted.is_some() => return Ok(()),
-            None => "something failed before".to_owned(),
+            None => "an earlier disk operation failed".to_owned(),
         };
         Err(PlatformError::Unsupported(format!(
             "the disk in {} is not mounted: {why}\n\

@@ -26,7 +26,7 @@ impl Direct {
     /// Reserves addresses. No two instances have the same.
     pub fn new(nodes: u16) -> Result<Direct, PlatformError> {
         if nodes == 0 || nodes > NODES_MAX {
-            let limits = format!("loopback has between 1 and {NODES_MAX} nodes, not {nodes}");
+            let limits = format!("loopback supports between 1 and {NODES_MAX} nodes, not {nodes}");
             return Err(PlatformError::Unsupported(limits));
         }
         let block = Block::take()?;

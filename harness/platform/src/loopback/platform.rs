@@ -49,7 +49,7 @@ impl Loopback {
     pub fn new(nodes: u16) -> Result<Loopback, PlatformError> {
         if nodes == 0 || nodes > NODES_MAX {
             return Err(PlatformError::Unsupported(format!(
-                "platform loopback has between 1 and {NODES_MAX} nodes, not {nodes}"
+                "platform loopback supports between 1 and {NODES_MAX} nodes, not {nodes}"
             )));
         }
         let threads = ProxyThreads::start()?;
@@ -162,8 +162,8 @@ impl Platform for Loopback {
             "a cut holds bytes in a proxy instead of dropping packets: senders see a stall without \
             retransmissions, and a connection made during a cut is accepted, then silent",
             "nodes see the addresses of proxies, not of each other",
-            "partition probes travel over connections of their own, through the gates that hold \
-            the nodes' connections",
+            "partition probes travel over separate connections, through the same proxies as the \
+             nodes' connections",
             "partitions act only on nodes that use the addresses they were given for each other",
             "all nodes share the network, the processes, the disk and the clock of this machine",
             "nodes share /tmp, /dev/shm and IPC objects, their names do not resolve, and the paths \

@@ -45,7 +45,9 @@ impl LogPipe {
             match poll(&mut polled, PollTimeout::NONE) {
                 Ok(_) if polled[0].revents() == Some(PollFlags::POLLHUP) => return,
                 Ok(_) | Err(Errno::EINTR) => self.flush(),
-                Err(errno) => return tracing::warn!("wait for the output of a node: {errno}"),
+                Err(errno) => {
+                    return tracing::warn!("cannot wait for the output of a node: {errno}");
+                }
             }
         }
     }
@@ -57,7 +59,8 @@ impl LogPipe {
         for _ in 0..READS_MAX {
             let Ok(length @ 1..) = (&self.pipe).read(&mut buffer) else { return };
             if let Err(error) = log.write_all(&buffer[..length]) {
-                self.warning.call_once(|| tracing::warn!("write the log of a node: {error}"));
+                self.warning
+                    .call_once(|| tracing::warn!("cannot write the log of a node: {error}"));
             }
         }
     }

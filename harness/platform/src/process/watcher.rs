@@ -59,8 +59,9 @@ impl Watcher {
             && disks.is_empty()
         {
             output::note(&format!(
-                "warning: `sync` and `syncfs` save nothing in this run: install a seccomp filter: \
-                 {error}\nhint: they work with --world sealed"
+                "warning: `sync` and `syncfs` persist nothing in this run: cannot install a \
+                 seccomp filter: {error}\n\
+                 hint: they work with --world sealed"
             ));
         }
         disks.insert(node, Arc::downgrade(disk));

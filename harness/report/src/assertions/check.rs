@@ -7,8 +7,8 @@ use crate::words;
 
 /// Most violated assertions that the summary names, and most programs that an explanation names.
 const NAMED_MAX: usize = 5;
-const BUFFERED: &str = "a program that does not flush each line, as with the C++ SDK 0.4, loses its \
-    violations";
+const BUFFERED: &str = "a program that does not flush each line, as with the C++ SDK 0.4, can \
+                        lose its assertion failures";
 
 impl Assertions {
     /// The check, with an anomaly for each violated assertion. None if no assertion was evaluated,
@@ -42,7 +42,7 @@ impl Assertions {
             summary += &format!("; {warning}");
         }
         if let Some(unread) = &self.unread {
-            let reason = Some(format!("unread output may hide one: {unread}"));
+            let reason = Some(format!("unread output may hide a violation: {unread}"));
             return Some(Check { reason, ..Check::new(NAME, Verdict::Unknown, summary) });
         }
         self.has_evaluations().then(|| Check::new(NAME, Verdict::Valid, summary))

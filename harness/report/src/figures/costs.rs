@@ -153,7 +153,8 @@ impl Measurement<'_> {
     /// The value of a cost, or the reason why the run has none.
     #[doc(hidden)]
     pub fn cost(&self, cost: Cost, period: Period) -> Result<f64, &'static str> {
-        const TOO_SHORT: &str = "the measured time is too short, or served too few such operations";
+        const TOO_SHORT: &str =
+            "the measured period is too short, or too few such operations succeeded";
         let spans = self.spans(period);
         if cost == Cost::Throughput {
             // The backlog of a fault is no throughput of the quiet time after it.
@@ -163,8 +164,8 @@ impl Measurement<'_> {
             return (time > 0).then(|| served as f64 * 1e9 / time as f64).ok_or(TOO_SHORT);
         }
         let first = self.samples.iter().flat_map(|it| it.nodes.values()).next();
-        cost.reading(first.ok_or("the run has not recorded what its nodes use")?)
-            .ok_or("only sealed runs count it")?;
+        cost.reading(first.ok_or("the run did not record the resource usage of its nodes")?)
+            .ok_or("only simulated runs measure it")?;
         let readings = |sample: &Sample| {
             Vec::from_iter(sample.nodes.values().filter_map(|it| cost.reading(it)))
         };

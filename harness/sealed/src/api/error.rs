@@ -8,7 +8,7 @@ use std::time::Duration;
 pub enum WorldError {
     /// The machine does not allow the enclosure.
     #[error(
-        "{what}: {source}\nhint: a sealed world needs namespaces; the command `doctor` says how to enable them"
+        "cannot {what}: {source}\nhint: simulation needs namespaces; the command `doctor` says how to enable them"
     )]
     Enclosure {
         /// The attempted action.
@@ -17,7 +17,7 @@ pub enum WorldError {
         source: io::Error,
     },
     /// A program could not be started.
-    #[error("{what}: {source}")]
+    #[error("cannot {what}: {source}")]
     Start {
         /// The attempted action.
         what: &'static str,
@@ -25,19 +25,19 @@ pub enum WorldError {
         source: io::Error,
     },
     /// A thread could not be traced.
-    #[error("trace a thread of the world: {0}")]
+    #[error("cannot trace a simulated thread: {0}")]
     Trace(#[source] io::Error),
     /// A thread disappeared.
-    #[error("a thread of the world ended, and its tracer was not told")]
+    #[error("a simulated thread exited without the simulator being notified")]
     Lost,
     /// The log could not be written.
-    #[error("write the files of the world: {0}")]
+    #[error("cannot write the files of the simulation: {0}")]
     Log(#[source] io::Error),
     /// Every thread waits for another.
-    #[error("every thread of the world waits, and nothing is left that could wake one")]
+    #[error("deadlock: every simulated thread is waiting, and nothing is left that could wake one")]
     Deadlock,
     /// The first program did not end.
-    #[error("the world did not end within {0:?} of its own time")]
+    #[error("the simulation did not end within {0:?} of virtual time")]
     TimeLimit(Duration),
     /// The machine does not allow the enclosure.
     #[error("{0}")]
@@ -45,7 +45,7 @@ pub enum WorldError {
     /// A thread runs, but does nothing that the tracer could see.
     #[error(
         "{program} (thread {thread}) has made no system call for {seconds} s\n\
-         hint: it may wait for another thread in a loop that counts, which never ends here"
+         hint: it may be busy-waiting for another thread, which never ends in simulation"
     )]
     Spins {
         /// The name of the program.

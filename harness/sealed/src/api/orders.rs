@@ -219,10 +219,10 @@ pub enum OrderError {
     #[error("{0}")]
     Refused(String),
     /// This process does not run in a sealed world.
-    #[error("order the sealed world: {0}")]
+    #[error("cannot send a command to the simulator: {0}")]
     NoWorld(io::Error),
     /// The answer does not fit to the order.
-    #[error("read an answer of the sealed world: {0}")]
+    #[error("cannot read the simulator's answer: {0}")]
     Answer(#[from] serde_json::Error),
 }
 

@@ -132,14 +132,16 @@ impl Trigger {
                 "only a pause can hit one thread"
             }
             Kind::Call if self.is_after || self.number > 1 || self.name.is_empty() => {
-                "a function is hit before its first call: `before call: NAME`"
+                "a fault can hit a function only before a call: `before call: NAME`"
             }
-            Kind::Role if self.scope == Scope::Thread => "a role belongs to no thread",
-            Kind::Role if !self.is_after => "a role is known only after it has changed",
+            Kind::Role if self.scope == Scope::Thread => {
+                "a change of role cannot be tied to one thread"
+            }
+            Kind::Role if !self.is_after => "a change of role can only be used with `after`",
             Kind::Sync if effect == Effect::Pause && !self.is_after => {
                 "a pause can only follow a sync"
             }
-            Kind::Answer if !self.name.is_empty() => "an answer has no name",
+            Kind::Answer if !self.name.is_empty() => "the event `answer` takes no name",
             _ => return None,
         })
     }
@@ -168,7 +170,7 @@ fn one_of<T: Copy>(what: &str, word: &str, known: &[(T, &str)]) -> Result<T, Str
     let found = known.iter().find(|(_, known)| *known == word);
     found.map(|(value, _)| *value).ok_or_else(|| {
         let words: Vec<&str> = known.iter().map(|(_, word)| *word).collect();
-        format!("{word:?} is no {what}; these are {}", words.join(", "))
+        format!("{word:?} is not a valid {what}; expected one of {}", words.join(", "))
     })
 }
 
@@ -191,7 +193,9 @@ impl FromStr for Trigger {
         let whose = node.and_then(|node| one_of("node", node, &WHOSE).ok());
         let node = node.filter(|_| whose.is_none()).map(|node| {
             let number = node.strip_prefix('n').and_then(|number| number.parse().ok());
-            number.ok_or_else(|| format!("{node:?} is no node, such as n2, leader or same"))
+            number.ok_or_else(|| {
+                format!("{node:?} is not a node; expected a name such as n2, leader or same")
+            })
         });
         Ok(Trigger {
             scope: one_of("scope", scope, &SCOPES)?,
@@ -300,9 +304,9 @@ mod tests {
     #[test]
     fn a_mistake_is_named() {
         for (text, effect, part) in [
-            ("some, after sync", Effect::Kill, "no scope; these are thread, one"),
+            ("some, after sync", Effect::Kill, "not a valid scope; expected one of thread, one"),
             ("one, after write", Effect::Kill, "no event"),
-            ("one, after sync of follower", Effect::Kill, "no node"),
+            ("one, after sync of follower", Effect::Kill, "not a node"),
             ("one, after sync often", Effect::Kill, "the form is"),
             ("one, after sync 0", Effect::Kill, "from 1"),
             ("one, after sync, torn", Effect::Kill, "only a power loss"),

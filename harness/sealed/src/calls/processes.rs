@@ -185,7 +185,7 @@ impl World {
         if let Some(vdso) = vdso {
             clock::replace(tracee, vdso, &self.clock.file(node)).map_err(|error| {
                 WorldError::Tracer(format!(
-                    "give {} the clock of the world: {error}\n\
+                    "cannot give {} the simulated clock: {error}\n\
                      hint: a program that changes its root folder must keep {} there",
                     self.program_of(id),
                     places::ROOT

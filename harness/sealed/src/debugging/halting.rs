@@ -77,7 +77,7 @@ impl World {
         match main.and_then(|process| process.threads.first()) {
             Some(&thread) => self.hand_over(thread, None),
             None => {
-                Err(WorldError::Tracer(format!("n{node} does not run at the moment of the halt")))
+                Err(WorldError::Tracer(format!("n{node} is not running at the requested moment")))
             }
         }
     }
@@ -107,7 +107,7 @@ impl World {
         while !signals::stop_was_requested() {
             std::thread::sleep(LOOK);
         }
-        Err(WorldError::Tracer("the world was halted".to_owned()))
+        Err(WorldError::Tracer("the simulation was halted".to_owned()))
     }
 
     /// Tells why a world that ends has not halted.

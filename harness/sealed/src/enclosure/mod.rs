@@ -197,7 +197,7 @@ impl Enclosure {
         let status = String::from_utf8_lossy(&status);
         let ids = status.lines().find_map(|line| line.strip_prefix("NSpid:"));
         let id = ids.and_then(|ids| ids.split_ascii_whitespace().last()?.parse().ok());
-        id.ok_or_else(|| io::Error::other("a process has no id in the world"))
+        id.ok_or_else(|| io::Error::other("a process has no id in the simulation"))
     }
 
     /// Copies the logs of the nodes from memory to the folder outside, or all of their files.

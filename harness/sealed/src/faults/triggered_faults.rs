@@ -316,7 +316,7 @@ impl World {
         let time = self.clock.now - self.triggered_faults.began.unwrap_or(0);
         let hit = Hit { time, node: event.node, name: event.name, nodes, lost };
         let hit = if hit.nodes.is_empty() {
-            Err("no node was there to be hit".to_owned())
+            Err("there was no node for the fault to hit".to_owned())
         } else {
             Ok(hit)
         };

@@ -131,7 +131,9 @@ fn describe(old: &Entry, new: &Entry) -> String {
 /// The kind of leak that makes this call differ first, if it is a known one.
 fn likely_cause(before: Record, now: Record) -> Option<&'static str> {
     if before.time != now.time || before.arguments != now.arguments {
-        return Some("another build of a program, or an input that is no system call");
+        return Some(
+            "another build of a program, or an input that does not come from a system call",
+        );
     }
     Some(match name(i64::from(now.call)).as_str() {
         _ if (before.result < 0) != (now.result < 0)

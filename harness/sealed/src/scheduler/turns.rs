@@ -167,7 +167,7 @@ impl World {
             None => WorldError::Spins { program, thread: id, seconds },
             Some(thread) => WorldError::Tracer(format!(
                 "{program} (thread {id}) has waited in {} for {seconds} s\n\
-                 hint: a sealed world cannot end this kind of wait; --world real can",
+                 hint: the simulator does not support this kind of wait; use --world real",
                 crate::record::call_names::name(thread.number)
             )),
         }

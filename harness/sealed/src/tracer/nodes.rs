@@ -40,7 +40,7 @@ impl World {
         let answer = match obeyed {
             Ok(obeyed) => match obeyed {
                 Err(Trouble::World(WorldError::Start { what, source })) => {
-                    Err(format!("{what}: {source}"))
+                    Err(format!("cannot {what}: {source}"))
                 }
                 Err(Trouble::Errno(errno)) => {
                     Err(std::io::Error::from_raw_os_error(errno).to_string())
@@ -48,7 +48,7 @@ impl World {
                 Err(other) => return Err(other),
                 Ok(answer) => answer,
             },
-            Err(error) => Err(format!("read an order: {error}")),
+            Err(error) => Err(format!("cannot read a command of the harness: {error}")),
         };
         let answer = serde_json::to_vec(&answer).map_err(|_| Trouble::Errno(libc::EINVAL))?;
         let capacity = usize::try_from(call.r10).unwrap_or(0).min(ANSWER_MAX);
@@ -132,7 +132,7 @@ impl World {
             }
             Order::EndCrash => json(serde_json::to_value(self.end_crash())),
             Order::Disk(..) if !self.options.has_disks => {
-                Err("this world has no disks that can fail".to_owned())
+                Err("this simulation has no disks that can fail".to_owned())
             }
             Order::Disk(node, order) => {
                 let heals = matches!(order, DiskOrder::SetConditions(..));

@@ -111,8 +111,8 @@ fn check_personality() -> Result<(), WorldError> {
     let tried = personality::set(Persona::ADDR_NO_RANDOMIZE).and_then(personality::set);
     tried.map(drop).map_err(|errno| {
         WorldError::Forbidden(format!(
-            "turn off random addresses with personality(2): {errno}\n\
-             hint: a sealed world in a container needs the seccomp profile Unconfined"
+            "cannot turn off address randomisation with personality(2): {errno}\n\
+             hint: simulation in a container needs the seccomp profile Unconfined"
         ))
     })
 }

@@ -278,7 +278,7 @@ impl World {
         let status = if has_spin { Ok(KILLED) } else { status };
         if status.is_err() && crate::ptrace::signals::check_abort().is_err() {
             return Err(WorldError::Tracer(
-                "the world was stopped twice, and has no result".into(),
+                "the simulation was stopped twice, and has no result".into(),
             ));
         }
         let status = status?;

@@ -31,7 +31,7 @@ pub struct ExploreArgs {
     /// Seeds, such as `7` or `0..10`; each begins a search of its own
     #[arg(long, default_value = "0", value_parser = seeds)]
     pub seeds: Range<u64>,
-    /// Processor time after which a search ends without a violation
+    /// CPU time after which a search ends without a violation
     #[arg(long, default_value = "1m", value_parser = duration, value_name = "TIME")]
     pub budget: Duration,
     /// Use the random faults of `simulate` instead, for a comparison
@@ -43,7 +43,7 @@ pub struct ExploreArgs {
     /// Print the whole trace of that run
     #[arg(long, requires = "plan")]
     pub trace: bool,
-    /// Plant a defect in the store; see `list bugs`
+    /// Plant a bug in the built-in store; see `list bugs`
     #[arg(long, value_name = "NAME")]
     pub bug: Option<String>,
     /// Folder for results

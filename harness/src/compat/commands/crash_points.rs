@@ -14,7 +14,7 @@ use crate::usage::duration;
 /// Options of `crash-points`.
 #[derive(Debug, Args)]
 pub struct CrashPointsArgs {
-    /// The folder of a short run in a sealed world; it must be valid, and keeps its own faults
+    /// The folder of a short run in a simulated run; it must be valid, and keeps its own faults
     pub run: PathBuf,
     /// The crash
     #[arg(long, value_enum, default_value_t = CrashKind::PowerLoss)]

@@ -20,7 +20,7 @@ pub struct FindingsArgs {
     /// Seed from which all others are derived [default: random]
     #[arg(long)]
     pub seed: Option<u64>,
-    /// The world of the runs; in a sealed one the same seed gives the same findings
+    /// Real or simulated runs; in simulation the same seed gives the same findings
     #[arg(long, value_enum, default_value = "real")]
     pub world: World,
     /// Folder for results

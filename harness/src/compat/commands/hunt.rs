@@ -19,25 +19,25 @@ pub struct HuntArgs {
     /// Time for the search
     #[arg(long, default_value = "10m", value_parser = duration, value_name = "TIME")]
     pub budget: Duration,
-    /// Start no further runs after so many findings
+    /// Start no further runs after this many findings
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..))]
     pub findings: Option<u16>,
     /// Continue the search in this folder, with its system, its findings and all that it has learned
     #[arg(long = "continue", value_name = "FOLDER", conflicts_with_all = ["system", "seed", "bug", "out"])]
     pub continued: Option<PathBuf>,
-    /// Duration of each run; 0s draws one of 9 to 30 s
+    /// Duration of each run; 0s picks a random one from 9 to 30 s
     #[arg(long, default_value = "0s", value_parser = duration, value_name = "TIME")]
     pub time_limit: Duration,
-    /// Make all runs in this world [default: both, if the system works in a sealed world]
+    /// Use only real or only simulated runs [default: both, if the system works in simulation]
     #[arg(long, value_enum)]
     pub world: Option<World>,
-    /// Number of runs at the same time; 0 for about one on each core in each world
+    /// Number of runs at the same time; 0 for about one per core in each world
     #[arg(long = "jobs", alias = "side-by-side", value_name = "JOBS", default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..=64))]
     pub side_by_side: u8,
     /// Seed of the search [default: random]
     #[arg(long)]
     pub seed: Option<u64>,
-    /// Plant a defect in the store; see `list bugs`
+    /// Plant a bug in the built-in store; see `list bugs`
     #[arg(long, value_name = "NAME")]
     pub bug: Option<String>,
     /// Folder for results

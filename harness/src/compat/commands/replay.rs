@@ -34,7 +34,7 @@ pub enum ReplayError {
     )]
     Scenario(#[from] ScenarioError),
     /// It cannot be started.
-    #[error("make a run: {0}")]
+    #[error("cannot start a run: {0}")]
     Run(#[from] io::Error),
     /// It ended without results.
     #[error("the run ended without results, with code {exit_code}:\n{last_words}")]

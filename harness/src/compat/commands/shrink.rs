@@ -41,7 +41,7 @@ pub struct ShrinkArgs {
 pub enum ShrinkError {
     /// The run is not invalid.
     #[error(
-        "{} is not invalid: there is nothing to shrink\nhint: `{} replay` runs it again",
+        "{} is not an invalid run, so there is nothing to shrink\nhint: `{} replay` runs it again",
         .0.display(),
         program::command()
     )]

@@ -18,7 +18,7 @@ pub struct SuiteArgs {
     /// Continue with further seeds for this time [default: every case once]
     #[arg(long, value_parser = duration, value_name = "TIME")]
     pub budget: Option<Duration>,
-    /// Number of concurrent runs; 0 for about one on each core
+    /// Number of concurrent runs; 0 for about one per core
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(0..=64))]
     pub jobs: u16,
     /// Seed from which all others are derived [default: random]

@@ -13,7 +13,7 @@ use crate::usage::duration;
 /// Options of `why`.
 #[derive(Debug, Args)]
 pub struct WhyArgs {
-    /// The folder of an invalid run in a sealed world
+    /// The folder of an invalid simulated run
     pub run: PathBuf,
     /// Number of futures of a moment that must be invalid before the violation counts as certain
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]

@@ -110,8 +110,9 @@ struct NoRoom;
 /// Copies a folder, with hard links where that is possible. Symbolic links and node data are left out.
 fn link_tree(from: &Path, to: &Path) -> anyhow::Result<()> {
     create_folder(to)?;
-    let place =
-        |path: &Path| path.strip_prefix(from).map(|name| to.join(name)).context("find a file");
+    let place = |path: &Path| {
+        path.strip_prefix(from).map(|name| to.join(name)).context("cannot find a file")
+    };
     for file in entries(from, fs::FileType::is_file)? {
         let is_shared = kept_files::is_content(&file);
         if !is_shared && fs::hard_link(&file, place(&file)?).is_ok() {

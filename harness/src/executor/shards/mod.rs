@@ -30,10 +30,10 @@ const COUNT_MAX: u16 = 10_000;
 // No doc comment, which clap would take as the help of the whole command.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct ShardArgs {
-    /// Make only part I of N, counted from 1, on one of N machines; `merge` joins the parts
+    /// Run only part I of N, counted from 1, on one of N machines; `merge` joins the parts
     #[arg(long, value_name = "I/N")]
     pub(crate) shard: Option<Shard>,
-    /// Folder with the merged results of earlier nights [default: --out]
+    /// Folder with the merged results of earlier suite runs [default: --out]
     #[arg(long, value_name = "FOLDER", requires = "shard")]
     earlier: Option<PathBuf>,
 }

@@ -75,11 +75,11 @@ impl ShardRecord {
         let value: serde_json::Value = serde_json::from_slice(&std::fs::read(folder.join(SHARD))?)?;
         anyhow::ensure!(
             value["format"] == FORMAT,
-            "another version has made it, in the format {}",
+            "it was written by another version of Breakwater, in format {}",
             value["format"]
         );
         let record = ShardRecord::deserialize(value)?;
-        anyhow::ensure!(is_below(&record.group), "{:?} is no name of a suite", record.group);
+        anyhow::ensure!(is_below(&record.group), "{:?} is not a valid suite name", record.group);
         Ok(record)
     }
 

@@ -89,8 +89,10 @@ impl ShardSet {
                 .collect();
             match (folders.len(), all.iter().find(is_this_shard)) {
                 (0, None) => problems.push(format!("shard {shard} is missing")),
-                (0, Some(other)) => problems
-                    .push(format!("{} has other cases, settings or another system", other.name())),
+                (0, Some(other)) => problems.push(format!(
+                    "{} ran with different cases, settings or system than the other shards",
+                    other.name()
+                )),
                 (1, _) => {}
                 _ => problems.push(format!("shard {shard} is repeated: {}", folders.join(", "))),
             }
@@ -105,12 +107,13 @@ impl ShardSet {
             }
             if part.record.version != version {
                 problems.push(format!(
-                    "{name} is of another version: {}, and not {version}",
+                    "{name} is from another version: {}, not {version}",
                     part.record.version
                 ));
             }
             if !part.record.is_finished {
-                problems.push(format!("{name} is unfinished; its command continues it"));
+                problems
+                    .push(format!("{name} is unfinished; run its command again to continue it"));
             }
         }
         ShardSet { parts, problems }
@@ -153,13 +156,13 @@ mod tests {
                 "shard 1/5 is repeated: f1, f2",
                 "shard 2/5 is missing",
                 "shard 1/2 (f6) is not one of 5 shards",
-                "shard 3/5 (f3) is unfinished; its command continues it",
-                "shard 4/5 (f4) is of another version: 2, and not 1",
+                "shard 3/5 (f3) is unfinished; run its command again to continue it",
+                "shard 4/5 (f4) is from another version: 2, not 1",
             ]
         );
         let mut parts = vec![part("1/2", 1), part("2/2", 2)];
         parts[1].record.plan = "other".to_owned();
-        assert!(problems(parts).iter().all(|problem| problem.contains("has other cases")));
+        assert!(problems(parts).iter().all(|problem| problem.contains("ran with different cases")));
     }
 
     #[test]
@@ -204,7 +207,7 @@ mod tests {
         };
         let parts = [part("1/2", 1), part("2/2", 2), part("2/2", 3)];
         assert_eq!(kept(&parts, campaign(&parts[..2], &[])), [3]);
-        assert_eq!(kept(&parts[..2], campaign(&parts[..2], &["c is no folder"])), [1, 2]);
-        assert_eq!(kept(&parts, campaign(&parts[..2], &["2/2 is of another version"])), [1, 3]);
+        assert_eq!(kept(&parts[..2], campaign(&parts[..2], &["c is not a folder"])), [1, 2]);
+        assert_eq!(kept(&parts, campaign(&parts[..2], &["2/2 is from another version"])), [1, 3]);
     }
 }

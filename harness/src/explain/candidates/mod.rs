@@ -375,7 +375,7 @@ impl Minimiser<'_> {
 
     /// Tries a steady load, fewer nodes, fewer keys and a lower rate.
     fn reduce_load(&mut self) {
-        self.try_change("the usual load", |it| it.vary_load = false);
+        self.try_change("the default load", |it| it.vary_load = false);
         self.try_change("no bursts", |it| it.bursts = false);
         // A concurrency of 0 stands for as many clients as the remaining nodes and keys need.
         for n in [1, 3] {

@@ -53,14 +53,12 @@ pub(crate) fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> any
     let maker = repetition::warn_of_maker(&spec.run);
     output::note(&format!("replaying {}", rerun.info.run));
     if before.facts.interrupted {
-        show(
-            "original       it was stopped before its end, so a whole repetition differs from it\n",
-        );
+        show("original       was stopped early, so a complete replay differs from it\n");
     }
     let description = again.adapter.as_deref();
     let recorded = rerun.info.options["adapter"].as_str().map(Path::new);
     if let Some(now) = description.filter(|_| description != recorded) {
-        output::note(&format!("with the description {}", now.display()));
+        output::note(&format!("with the adapter file {}", now.display()));
     }
     // A description that is given may be a repair, and has the images of today.
     let has_only_moved = || {
@@ -152,7 +150,7 @@ fn new_folder(run: &Path) -> io::Result<PathBuf> {
     let parent = std::path::absolute(run)?.join("replays");
     let failed = |error: io::Error| {
         let hint = "hint: a replay writes into the folder of the run, so use a writable copy";
-        io::Error::other(format!("write to {}: {error}\n{hint}", parent.display()))
+        io::Error::other(format!("cannot write to {}: {error}\n{hint}", parent.display()))
     };
     std::fs::create_dir_all(&parent).map_err(failed)?;
     let mut number = 1_u32;

@@ -99,7 +99,7 @@ pub struct ShrinkSpec {
     /// Time limit
     #[arg(long, default_value = "10m", value_parser = duration, value_name = "TIME")]
     pub budget: Duration,
-    /// Number of runs after which a candidate counts as valid
+    /// Number of passing runs after which a smaller scenario counts as not failing
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
     pub tries: u32,
     /// Number of runs that measure how often the result fails
@@ -326,7 +326,7 @@ pub(crate) fn shrink(
 /// The error for a run that has not failed.
 fn nothing_to_shrink(run: &Path) -> String {
     format!(
-        "{} is not invalid: there is nothing to shrink\nhint: `{} replay` runs it again",
+        "{} is not an invalid run, so there is nothing to shrink\nhint: `{} replay` runs it again",
         run.display(),
         program::command()
     )

@@ -38,9 +38,8 @@ pub(crate) fn trace(
     asked: &[Duration],
 ) -> anyhow::Result<Option<Trace>> {
     let contrast = Trace::read(folder).and_then(|earlier| earlier.contrast);
-    let asked = asked
-        .iter()
-        .map(|at| Moment { time: at.as_nanos() as u64, title: "The moment that was asked for" });
+    let asked =
+        asked.iter().map(|at| Moment { time: at.as_nanos() as u64, title: "The requested moment" });
     let no_return =
         contrast.iter().map(|contrast| Moment { time: contrast.moment, title: NO_RETURN });
     let moments: Vec<Moment> = asked.chain(no_return).collect();
@@ -76,12 +75,14 @@ pub(crate) fn gather(
         let (same, observed) = records(&replays[0])?;
         if RecordedRun::read(same)?.events != run.events {
             bail!(
-                "the replay has another history\nhint: restore any file that has changed since the run; \
-                 `{} replay` names the first difference",
+                "the replay produced a different history\n\
+                 hint: restore any file that has changed since the run; `{} replay` names the \
+                 first difference",
                 program::command()
             );
         }
-        fs::rename(same.join(PACKETS), folder.join(PACKETS)).context("keep the packets")?;
+        fs::rename(same.join(PACKETS), folder.join(PACKETS))
+            .context("cannot save the packet capture")?;
         let without = replays.get(1).and_then(|replay| {
             let outcome = replay.evidence_of_history(FaultEffects::Optional);
             let (_, observed) = records(replay).ok()?;

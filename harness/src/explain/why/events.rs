@@ -42,7 +42,7 @@ pub(super) fn explain(
     if text.is_empty() {
         text = format!("{}\n", results.recovery.summary);
     }
-    let tried = format!("{futures} of {futures} futures without faults were invalid");
+    let tried = format!("{futures} of {futures} fault-free branches were invalid");
     let Some(avoidable) = avoidable else {
         return text + &format!("\nThe violation needs no fault: from the start, {tried}.\n");
     };
@@ -58,7 +58,7 @@ pub(super) fn explain(
     let cause =
         events.iter().filter(|event| is_between(event.time)).min_by_key(|event| event.source);
     let next = if certain - avoidable > PRECISION {
-        "the search ended too early to name the cause".to_owned()
+        "the search ended too early to find the cause".to_owned()
     } else {
         let cause = cause.map_or_else(|| without_event(run, certain), |event| event.text.clone());
         format!("then {cause}")
@@ -80,7 +80,7 @@ fn without_event(run: &RecordedRun, time: u64) -> String {
     });
     match lasted.collect::<Vec<_>>().as_slice() {
         [] => "the nodes took a step that they did not log".to_owned(),
-        faults => format!("{}, and healing came too late", words::list(faults)),
+        faults => format!("{}, and the fault was healed too late", words::list(faults)),
     }
 }
 

@@ -163,7 +163,7 @@ impl Futures<'_> {
                 return Ok(None);
             }
             let Some((out, run)) = ended else {
-                self.progress.note("the budget is used up");
+                self.progress.note("the time budget is used up");
                 return Ok(None);
             };
             let outcome = self.outcome(at, &run)?;
@@ -183,8 +183,8 @@ impl Futures<'_> {
         let is_avoidable = avoidability(&outcomes);
         let answer = match is_avoidable {
             Some(true) => "can still be avoided",
-            Some(false) => "every future is invalid",
-            None => "no future is valid, but not all have the violation; the search ends",
+            Some(false) => "every branch is invalid",
+            None => "no branch is valid, but not all have the violation; the search ends",
         };
         self.progress.note(&format!("{:>10}  {answer}", words::moment(at)));
         Ok(is_avoidable)

@@ -57,9 +57,9 @@ const LINE_MAX: usize = 200;
 #[derive(Debug, Clone, Args, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct WhySpec {
-    /// The folder of an invalid run in a sealed world
+    /// The folder of an invalid simulated run
     pub run: PathBuf,
-    /// Number of futures of a moment that must be invalid before the violation counts as certain
+    /// Number of branches from a moment that must be invalid before the violation counts as certain
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
     pub futures: u32,
     /// Time after which no further run is started; the result is then less precise
@@ -130,7 +130,7 @@ pub(crate) fn why(
     let accepted = rerun::accepted(&folder)?;
     let Some(group) = grouping::first_group(&folder, &accepted)? else {
         bail!(BadUsage(format!(
-            "{} is not invalid: there is no violation to explain",
+            "{} is not an invalid run, so there is no violation to explain",
             folder.display()
         )));
     };
@@ -165,7 +165,8 @@ pub(crate) fn why(
         avoided: None,
     };
     let Some(bounds) = futures.search()? else {
-        let summary = "unknown: the futures of the first moments gave no answer\n".to_owned();
+        let summary =
+            "unknown: the branches from the earliest moments were inconclusive\n".to_owned();
         return Ok(Explained::new(runs, None, None, summary));
     };
     let logs = node_log::of_run(&folder, &original.facts);
@@ -184,7 +185,7 @@ pub(crate) fn why(
     }
     if let Some(avoided) = &futures.avoided {
         let report = avoided.join("latest/report.html");
-        text += &format!("\nlast future without the violation: {}\n", report.display());
+        text += &format!("\nlast branch without the violation: {}\n", report.display());
     }
     files::write_atomically(&folder.join("why.txt"), text.as_bytes())?;
     Ok(Explained::new(runs, Some(bounds), report, format!("\n{text}")))

@@ -173,7 +173,7 @@ fn unusual_lines(
         })
     };
     let lacked = format!("Log lines that {} did not have", words::counted(usual.runs, "valid run"));
-    [(lacked, new), ("Rare log lines before it".to_owned(), rare)]
+    [(lacked, new), ("Rare log lines before the failure".to_owned(), rare)]
         .into_iter()
         .filter_map(excerpt)
         .collect()

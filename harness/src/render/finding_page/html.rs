@@ -24,7 +24,7 @@ pub(super) fn render(report: &BugReport<'_>) -> String {
         (details(report))
         (cause(&report.trace))
         @if !report.rare.is_empty() {
-            section { h2 { "Rare code in this run" } (event_list(&report.rare)) }
+            section { h2 { "Functions that this run called and few others did" } (event_list(&report.rare)) }
         }
         (reproduction(report))
     };
@@ -61,7 +61,7 @@ fn faults(report: &BugReport<'_>, run: &ShownRun) -> Markup {
             p { (run.clues.leaders.join("; ")) }
         }
         @if let Some(struck) = report.last_stack() {
-            h3 { "The stack at the fault of " (words::moment(struck.time)) }
+            h3 { "Stack trace at the fault at " (words::moment(struck.time)) }
             ol.frames { @for name in struck.stack.iter().take(FRAMES_MAX) { li { code { (words::shorten(name, 160)) } } } }
         }
         @if let Some(error) = &run.clues.client_error {

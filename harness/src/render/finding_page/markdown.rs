@@ -53,7 +53,7 @@ pub(super) fn render(report: &BugReport<'_>) -> JobSummary {
 fn add_trace(text: &mut JobSummary, BugReport { trace, .. }: &BugReport<'_>) {
     let lines = |rows: &[Row]| rows.iter().map(|row| row.line(CALLERS)).collect::<Vec<_>>();
     for strike in &trace.strikes {
-        let heading = format!("The stack at the fault of {}", words::moment(strike.fault.time));
+        let heading = format!("Stack trace at the fault at {}", words::moment(strike.fault.time));
         block(text, &heading, &strike.fault.stack);
         if let Some((outcome, next)) = &strike.without {
             let heading = format!(

@@ -38,8 +38,8 @@ const EXTENSIONS: [&str; 3] = ["html", "md", "toml"];
 /// The options of a run that change the system under test, and are therefore listed on the page.
 const SETTINGS: [&str; 6] = ["settings", "snapshot-entries", "read-mode", "fsync", "shards", "bug"];
 
-const OVERLOAD: &str = "The load exceeded what the system served without faults, which may be the \
-    cause. Try the scenario with a lower --rate.";
+const OVERLOAD: &str = "The load exceeded the system's fault-free throughput, which may be the \
+                        cause. Try the scenario with a lower --rate.";
 
 /// Everything that the page and the Markdown text of one finding show.
 struct BugReport<'a> {
@@ -403,28 +403,28 @@ impl BugReport<'_> {
             } else if self.finding.signature().check == START {
                 "This starts the same cluster."
             } else {
-                "The files of its run are gone."
+                "The files of the failed run have been deleted."
             }
             .to_owned();
         };
         if self.has_harness_image() {
-            return "Run the command in the folder of the night. It repeats the run exactly, in the image that made it.".to_owned();
+            return "Run the command in the results folder of the suite run or search. It repeats the run exactly, in the image that made it.".to_owned();
         }
         let mut text = format!("Save the scenario as {}.toml. ", self.number);
         text += match self.finding.explanation.shrink_stage() {
-            Some(ShrinkStage::Shrunk) => "It is shrunk. ",
+            Some(ShrinkStage::Shrunk) => "The scenario is shrunk. ",
             Some(ShrinkStage::Reduced | ShrinkStage::PartlyShrunk) => {
-                "It is shrunk, as far as the time allowed. "
+                "The scenario is shrunk, as far as the time allowed. "
             }
-            None => "It is not shrunk. ",
+            None => "The scenario is not shrunk. ",
         };
         text += if self.finding.smallest.run.is_sealed {
             "It runs in a deterministic simulation, and repeats exactly with the same programs on the same kind of machine. Elsewhere, `replay` the folder of its run, which keeps these programs, or add --runs 20."
         } else {
-            "Its timing varies, so add --runs 20."
+            "Timing varies between runs, so add --runs 20 to reproduce the failure."
         };
         if scenario.options.get("adapter").is_some() {
-            text += " It needs the description of the system; --adapter FILE names another place.";
+            text += " It needs the system's adapter file; if that has moved, pass --adapter FILE.";
         }
         let file = format!("{}.toml", self.number);
         let leave_out = if self.finding.can_be_accepted() { "" } else { " --leave-out TRIGGER" };
@@ -461,7 +461,7 @@ impl BugReport<'_> {
             .finding
             .accepted()
             .into_iter()
-            .map(|label| format!("It is accepted: {}", label.issue));
+            .map(|label| format!("Known issue: {}", label.issue));
         let overload = self.run.iter().filter(|run| run.is_overloaded).map(|_| OVERLOAD.to_owned());
         overload.chain(accepted).chain(self.finding.describe_suspicion()).collect()
     }

@@ -69,8 +69,10 @@ pub(crate) fn read(run: &Path, results: Option<&Results>) -> Evidence {
     if let Some(fault) = unhealed.filter(|_| failures.iter().any(is_recovery) && still_serves(run))
     {
         failures.retain(|failure| !is_recovery(failure));
-        let reason =
-            format!("a node does not serve, but `{}` could not be healed", fault.description);
+        let reason = format!(
+            "a node does not serve, but `{}` could not be healed, which may be the cause",
+            fault.description
+        );
         inconclusive_checks.push(InconclusiveCheck::new(
             InconclusiveKind::Undecided,
             RECOVERY,

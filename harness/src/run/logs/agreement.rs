@@ -68,7 +68,11 @@ pub(crate) fn check(name: &str, rule: &AgreementRule, logs: &[NodeLog]) -> Check
                 "no log line matches `{}`; correct the pattern, or let the nodes log such lines",
                 rule.pattern()
             )),
-            ..Check::new(&name, Verdict::Unknown, "the rule has checked nothing".to_owned())
+            ..Check::new(
+                &name,
+                Verdict::Unknown,
+                "the agreement rule matched no log line, so it checked nothing".to_owned(),
+            )
         },
         Scan { lines, keys, .. } => {
             let [lines, keys] = [words::counted(lines, "log line"), words::counted(keys, "key")];

@@ -75,7 +75,7 @@ pub enum ClusterError {
         log: String,
     },
     /// The nodes run, but did not join to one cluster.
-    #[error("join the nodes to one cluster: {reason}")]
+    #[error("the nodes started, but did not form a cluster: {reason}")]
     NotFormed {
         /// The reason.
         reason: String,
@@ -83,7 +83,7 @@ pub enum ClusterError {
     /// The nodes run, but do not serve.
     #[error(
         "the cluster does not serve after {limit:?}: {detail}\n{}hint: the nodes' logs are in {logs}",
-        if .detail.contains("\nhint: ") { "" } else { "hint: a slow start needs a longer `node.start-timeout` in the description of the system\n" }
+        if .detail.contains("\nhint: ") { "" } else { "hint: a slow start needs a longer `node.start-timeout` in the adapter file\n" }
     )]
     NotReady {
         /// The time limit.
@@ -290,7 +290,7 @@ impl Cluster {
     fn admin(&self, what: &str) -> Result<&dyn Admin, AdminError> {
         self.system.admin().ok_or_else(|| AdminError {
             what: what.to_owned(),
-            reason: format!("{} has no commands for operators", self.system.name()),
+            reason: format!("{} has no admin commands", self.system.name()),
         })
     }
 
@@ -564,7 +564,7 @@ impl Cluster {
             }
         }
         self.system.prepare(&context).map_err(|source| PlatformError::Os {
-            what: format!("prepare {node} in {}", folder.display()),
+            what: format!("cannot prepare {node} in {}", folder.display()),
             source,
         })?;
         let mut command = self.system.node_command(&context);

@@ -40,8 +40,8 @@ pub(super) fn check(events: &[Event], faults: &[FaultRecord], end: u64) -> Optio
         words::counted(unexplained.len() as u64, "operation")
     );
     let reason = format!(
-        "first in `{}` at {}: {}; clients.log has its output, and it must answer `fail` or `info` \
-         where it expects an error",
+        "first in `{}` at {}: {}; clients.log has its output, and the client must answer `fail` \
+         or `info` where it expects an error",
         first.f,
         words::moment(first.time),
         first.error.as_deref().unwrap_or_default()

@@ -65,7 +65,7 @@ fn check(rounds: &[(NodeId, Round)]) -> Option<Check> {
 }
 
 async fn make_leader(system: &dyn System, cluster: &Cluster, node: NodeId) -> Result<(), String> {
-    let admin = system.admin().ok_or("the system has no commands for operators")?;
+    let admin = system.admin().ok_or("the system has no admin commands")?;
     let addresses = cluster.addresses();
     let deadline = Instant::now() + TIMEOUT;
     let mut reason = "the transfer had no effect".to_owned();

@@ -96,7 +96,7 @@ fn gap(
             && !changes.iter().any(is_ok)
         {
             let errors = errors(&changes);
-            return Some(format!("no change succeeded before the last fault ended{errors}"));
+            return Some(format!("no write succeeded before the last fault ended{errors}"));
         }
     }
     let reads: Vec<_> = before(last_heal).filter(has_read).collect();
@@ -130,7 +130,11 @@ fn has_read_step(operation: &TimedOperation<'_>) -> bool {
 fn errors(operations: &[&TimedOperation<'_>]) -> String {
     let all = operations.iter().filter_map(|operation| operation.completion?.error.as_deref());
     commonest_error(all).map_or_else(String::new, |(error, count)| {
-        format!("; {} ended by: {}", words::count(count as u64), words::shorten(error, ERROR_MAX))
+        format!(
+            "; {} failed with: {}",
+            words::count(count as u64),
+            words::shorten(error, ERROR_MAX)
+        )
     })
 }
 
@@ -188,7 +192,7 @@ mod tests {
     fn faults_must_meet_an_acknowledged_change_unless_they_come_at_the_start() {
         let late = |f: &str, time: u64| f == "read" || time > 150;
         let gap = reason(Some([100, 150]), late).unwrap();
-        assert!(gap.starts_with("no change succeeded before the last fault ended"), "{gap}");
+        assert!(gap.starts_with("no write succeeded before the last fault ended"), "{gap}");
         assert_eq!(reason(Some([2, 150]), late), None);
     }
 

@@ -313,9 +313,9 @@ async fn read(
 fn describe((node, answers): (&NodeId, &Answers)) -> String {
     const TEXT_MAX: usize = 80;
     let (what, detail) = match answers.first() {
-        Some(Ok(result)) => ("returns other data", result.to_string()),
-        Some(Err(error)) => ("answers no read", error.clone()),
-        None => ("answers no read", String::new()),
+        Some(Ok(result)) => ("returns different data", result.to_string()),
+        Some(Err(error)) => ("answers no reads", error.clone()),
+        None => ("answers no reads", String::new()),
     };
     format!("{node} {what} ({})", words::shorten(&detail, TEXT_MAX))
 }

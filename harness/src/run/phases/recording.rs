@@ -389,17 +389,19 @@ pub(in crate::run) async fn record(
     if let Some(resources) = resources
         && let Err(error) = resources.stop().await
     {
-        facts.harness_failures.push(format!("record resources: {error}"));
+        facts.harness_failures.push(format!("cannot record resources: {error}"));
     }
     match roles.stop().await {
         Ok(roles) => facts.roles = roles,
-        Err(error) => facts.harness_failures.push(format!("record roles: {error}")),
+        Err(error) => facts.harness_failures.push(format!("cannot record roles: {error}")),
     }
     node_checks.extend(super::terms::check(&facts.roles, description.has_true_terms()));
     match logs.stop().await {
         Ok(_) if description.log_rules().never_has_errors() => {}
         Ok(quiet) => cluster.allow_errors_outside(&quiet),
-        Err(error) => facts.harness_failures.push(format!("record the times of logs: {error}")),
+        Err(error) => {
+            facts.harness_failures.push(format!("cannot record the times of logs: {error}"))
+        }
     }
     if description.external.is_none() && !spec.earlier_release && !spec.rate_probe {
         let timeline = Timeline { folder: &run_folder.path(), began, faults: &dispatched.faults };
@@ -515,7 +517,7 @@ fn note_left_out(options: &ResolvedRun, kinds: &[&str]) {
     if options.spec.scenario.is_none() && !kinds.is_empty() {
         output::note(&format!(
             "the run is too short for {} of {} kinds of fault: {}\n\
-             hint: a longer --time-limit, or more --faults-at-once",
+             hint: raise --time-limit or --faults-at-once",
             kinds.len(),
             options.faults.len(),
             kinds.join(", ")

@@ -52,8 +52,13 @@ pub(crate) async fn check(
     }
     let left_out = left_out(nodes.keys().copied(), &states);
     let mut check = compare(&states).unwrap_or_else(|| Check {
-        reason: failure.or(Some("no two nodes told a state of the same revision".to_owned())),
-        ..Check::new(NAME, Verdict::Unknown, "no states were compared".to_owned())
+        reason: failure
+            .or(Some("no two nodes reported their state at the same revision".to_owned())),
+        ..Check::new(
+            NAME,
+            Verdict::Unknown,
+            "the states of the replicas were not compared".to_owned(),
+        )
     });
     if !left_out.is_empty() {
         check.summary += &format!("; not compared: {}", left_out.join(", "));

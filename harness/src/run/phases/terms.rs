@@ -48,8 +48,7 @@ pub(crate) fn check(samples: &[RoleSample], are_true: Option<bool>) -> Option<Ch
         // In a system without a leader, all nodes claim to lead from the start.
         samples.first().filter(|first| first.nodes.len() > 1 && claims(first).count() == 1)?;
         let conflict = samples.chunks(1).find_map(|sample| count(sample).err())?;
-        let remedy =
-            "write `true-terms = true` in [client] if that is a failure, and `false` otherwise";
+        let remedy = "set `true-terms = true` in [client] if the system guarantees at most one leader per term, and `false` otherwise";
         return Some(unknown(conflict.sentence(), remedy));
     }
     let has_leader = samples.iter().flat_map(|it| it.nodes.values()).any(|role| role.leads());
@@ -57,7 +56,7 @@ pub(crate) fn check(samples: &[RoleSample], are_true: Option<bool>) -> Option<Ch
         Err(conflict) => Check::new(TERMS, Verdict::Invalid, conflict.sentence()),
         Ok(0) => unknown(
             "no leader has reported a term".to_owned(),
-            "`true-terms` needs a `term` above 0 in the status",
+            "`true-terms` (at most one leader per term) needs a `term` above 0 in the status",
         ),
         Ok(terms) => {
             let terms = words::counted(terms as u64, "term");

@@ -100,7 +100,7 @@ pub(super) fn check(
             format!("the final check did not run{}", cause.unwrap_or_default())
         }
         None if let Some(count) = refused_load => format!(
-            "the load never arrived: the drivers tried {}, and none was accepted; check the \
+            "the load never arrived: the test drivers tried {}, and none was accepted; check the \
              addresses and ports that they use",
             words::counted(count, "connection")
         ),

@@ -36,9 +36,12 @@ pub(in crate::run) fn untested(
         let unaffected = before(if is_lasting { &completions } else { &invocations }, start);
         (before(&invocations, end) <= unaffected).then(|| match fault.healed_time {
             Some(_) => {
-                format!("no operation ran in the {} that it lasted", words::duration(end - start))
+                format!(
+                    "no operation ran in the {} that the fault lasted",
+                    words::duration(end - start)
+                )
             }
-            None => "no operation ran under it".to_owned(),
+            None => "no operation ran while the fault was active".to_owned(),
         })
     };
     let installed = faults.iter().filter(|fault| fault.outcome == FaultOutcome::Installed);

@@ -98,9 +98,9 @@ fn unproved(targets: &[NodeId], usages: &BTreeMap<NodeId, Usage>, needed: Usage)
 fn reason(node: NodeId, usage: Usage, cluster: &Cluster, options: &ResolvedRun) -> String {
     let tmp = own_tmp(&cluster.log(node));
     let remedy = match layers(node).as_slice() {
-        [] => "if it has data, it must keep that below `{{ data }}`".to_owned(),
+        [] => "if the node stores data, it must keep it under `{{ data }}`".to_owned(),
         _ if options.description().has_services() => {
-            "the load must make it store something".to_owned()
+            "the workload must make the node store something".to_owned()
         }
         layers => remedy_for_image(&images::written_folders(layers, &tmp)),
     };
@@ -108,8 +108,8 @@ fn reason(node: NodeId, usage: Usage, cluster: &Cluster, options: &ResolvedRun) 
         return format!("{node} wrote nothing to its disk; {remedy}");
     }
     format!(
-        "{node} wrote to its disk only while it started; {remedy} (if the workload {} rightly stores \
-         nothing, --first-start unsynced tests the writes of starts)",
+        "{node} wrote to its disk only while it started; {remedy} (if the workload {} is meant to \
+         store nothing, --first-start unsynced tests the writes made during startup)",
         options.workload_name()
     )
 }

@@ -53,8 +53,7 @@ impl Before {
         let mut check = check(&self.versions, &after, &cluster.upgraded());
         if let Some(reason) = check.reason.as_mut().filter(|_| !self.are_reported) {
             // A script that starts an interpreter has the checksum of the interpreter.
-            let basis =
-                "judged by the checksums of executable files (a script needs `version.running`), ";
+            let basis = "determined from the checksums of executable files (a script needs `version.running`), ";
             reason.insert_str(0, basis);
         }
         check
@@ -91,7 +90,7 @@ fn executables(states: &[(NodeId, ProcessState)]) -> Versions {
         let ProcessState::Running { pid } = state else { continue };
         match of_process(*pid) {
             Ok(version) => drop(versions.insert(*node, version)),
-            Err(error) => tracing::warn!("read the program of {node}: {error}"),
+            Err(error) => tracing::warn!("cannot read the program of {node}: {error}"),
         }
     }
     versions
@@ -126,7 +125,7 @@ fn check(before: &Versions, after: &Versions, restarted: &[NodeId]) -> Check {
         let reason = if restarted.is_empty() {
             "no node changed its version; try --faults rolling-restart"
         } else if restarted.iter().any(came_back) {
-            "no node changed its version: --upgrade-to names the one that they started with"
+            "no node changed its version: --upgrade-to names the version that they started with"
         } else {
             "no node changed its version: the restarted ones do not answer; see their logs"
         };

@@ -29,22 +29,22 @@ const OPERATOR_FAULTS: [OperatorFault; 4] = [
     OperatorFault {
         kind: &MEMBERSHIP,
         operator: Operator::Members,
-        reason: "it needs operators.members",
+        reason: "it needs `operators.members` in the adapter file",
     },
     OperatorFault {
         kind: &WIPE,
         operator: Operator::Members,
-        reason: "it needs operators.members",
+        reason: "it needs `operators.members` in the adapter file",
     },
     OperatorFault {
         kind: &TRANSFER,
         operator: Operator::Transfer,
-        reason: "it needs operators.transfer",
+        reason: "it needs `operators.transfer` in the adapter file",
     },
     OperatorFault {
         kind: &SNAPSHOT,
         operator: Operator::Snapshot,
-        reason: "it needs operators.snapshot",
+        reason: "it needs `operators.snapshot` in the adapter file",
     },
 ];
 
@@ -60,7 +60,7 @@ pub(crate) fn missing_fault(description: &Adapter, kind: &FaultKind) -> Option<&
         return Some("it needs a client");
     }
     if description.has_services() && !nemesis::aim::can_have(kind, &description.services(0)) {
-        return Some("too few nodes are not spared from it");
+        return Some("too many nodes are exempt from it by `spare`");
     }
     let fault = OPERATOR_FAULTS.iter().find(|fault| fault.kind == kind)?;
     (!description.has_operator(fault.operator)).then_some(fault.reason)
@@ -85,8 +85,9 @@ pub(crate) fn omitted_faults(description: &Adapter, list: &str) -> Vec<&'static 
 pub(crate) fn note_omitted_faults(kinds: &[&FaultKind]) {
     if !kinds.is_empty() {
         platform::output::note(&format!(
-            "note: `keeps-data = false` leaves out the faults that restart a node or need its disk: {}\n\
-             hint: name one in --faults to get it",
+            "note: `keeps-data = false` leaves out the faults that restart a node or need its \
+             disk: {}\n\
+             hint: name one in --faults to inject it anyway",
             Vec::from_iter(kinds.iter().map(|kind| kind.name)).join(", ")
         ));
     }
@@ -110,7 +111,7 @@ pub(super) fn check_faults(run: &ResolvedRun) -> Result<(), BadUsage> {
             Vec::from_iter(steps.filter(|step| step.fault == kind.name).map(|step| step.seed));
         if seeds.contains(&None) || seeds.is_empty() && !is_drawn {
             return Err(BadUsage(format!(
-                "the system does not have the fault {}: {reason}",
+                "the system does not support the fault {}: {reason}",
                 kind.name
             )));
         }
@@ -155,7 +156,7 @@ pub(super) fn check_exposures(run: &ResolvedRun) -> Result<(), String> {
         && !description.has_operator(Operator::Transfer)
     {
         return Err(
-            "--final-reads each-leader needs operators.transfer in the description".to_owned()
+            "--final-reads each-leader needs operators.transfer in the adapter file".to_owned()
         );
     }
     if run.spec.compare_every.is_some_and(|pause| pause < COMPARISON_MIN) {
@@ -192,7 +193,7 @@ pub(super) fn check_added_operations(run: &ResolvedRun) -> Result<(), BadUsage> 
 pub(super) fn check_warm_up(ResolvedRun { spec, .. }: &ResolvedRun) -> Result<(), BadUsage> {
     if spec.scenario.is_none() && spec.warm_up.is_some_and(|time| time >= spec.time_limit) {
         return Err(BadUsage(
-            "--warm-up leaves nothing to measure\nhint: it is a part of --time-limit".to_owned(),
+            "--warm-up leaves nothing to measure\nhint: the warm-up counts towards --time-limit, so make it shorter".to_owned(),
         ));
     }
     Ok(())

@@ -20,7 +20,7 @@ const INTERVAL_MIN: Duration = Duration::from_secs(2);
 pub(super) fn check_first_step(steps: &[Step]) -> Result<(), BadUsage> {
     match steps.first().filter(|step| step.names_same()) {
         Some(step) => Err(BadUsage(format!(
-            "the step `{step}`: `same` is the node of the step before, and this is the first one"
+            "the step `{step}`: `same` means the node of the previous step, but this is the first step"
         ))),
         None => Ok(()),
     }
@@ -37,8 +37,8 @@ pub(super) fn written_plan(
         let variant = step.variant.as_deref().unwrap_or_default();
         if spec.world != World::Sealed {
             return Err(BadUsage(format!(
-                "the variant {variant:?} names an exact moment, which only a sealed world knows\n\
-                 hint: --world sealed"
+                "the variant {variant:?} names an exact moment, which works only in simulation\n\
+                 hint: add --world sealed"
             )));
         }
         if let Ok(Err(reason)) =
@@ -128,8 +128,8 @@ pub(crate) fn drawn_plan(
     }
     if spec.time_limit < options.interval + MARGIN {
         return Err(BadUsage(format!(
-            "--time-limit {} leaves no room for a fault at --interval {}\n\
-             hint: a longer time limit, a shorter --interval or none, or --faults none",
+            "--time-limit {} leaves no time for a fault at --interval {}\n\
+             hint: use a longer time limit, a shorter --interval or none, or --faults none",
             humantime::format_duration(spec.time_limit),
             humantime::format_duration(spec.interval)
         )));

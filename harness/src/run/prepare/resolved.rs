@@ -102,7 +102,8 @@ impl ResolvedRun {
         let has_folders = !folders.is_empty();
         ResolvedRun::resolve(spec).map_err(|BadUsage(mut message)| {
             if message.starts_with("read the adapter") {
-                message += "\nhint: --adapter FILE names a description that has moved";
+                message +=
+                    "\nhint: --adapter FILE gives the new path of an adapter file that has moved";
             } else if has_folders && (message.contains("PATH") || message.contains("No such file"))
             {
                 message += "\nhint: this run has a --search-path, perhaps from its scenario; \
@@ -368,7 +369,7 @@ pub(crate) fn ending(spec: &RunSpec) -> Result<Option<Step>, BadUsage> {
         Ending::PowerLoss => "power-loss",
     };
     if spec.keep_quorum {
-        return Err(BadUsage("--ending takes all nodes, which --keep-quorum forbids".to_owned()));
+        return Err(BadUsage("--ending hits all nodes, which --keep-quorum forbids".to_owned()));
     }
     Ok(Some(Step {
         at: spec.time_limit.saturating_sub(ENDING_LEAD),
@@ -385,7 +386,7 @@ fn programs(given: Option<PathBuf>, system: &str) -> Result<Option<PathBuf>, Bad
     match (given, systems::programs_in_use()) {
         (Some(folder), None) => Err(BadUsage(format!(
             "--programs {}: there is no program of the system {system}\n\
-             hint: the folder of an unpacked package or archive, or one with its programs",
+             hint: give the folder of an unpacked package or archive, or one with its programs",
             folder.display()
         ))),
         (_, found) => Ok(found.map(PathBuf::from)),
@@ -427,7 +428,7 @@ fn workloads(spec: &RunSpec, subject: &Subject) -> Result<Vec<&'static Workload>
         workloads.push(super::fit::without_operations(&subject.description, workload, left_out)?);
     }
     match combined::refusal(&subject.description, &workloads) {
-        Some(reason) => Err(BadUsage(format!("{reason}\nhint: give each a run of its own"))),
+        Some(reason) => Err(BadUsage(format!("{reason}\nhint: run each workload separately"))),
         None => Ok(workloads),
     }
 }
@@ -476,7 +477,7 @@ fn check_faults(
     if is_external && let Some(kind) = faults.iter().find(|kind| !kind.is_outside_nodes()) {
         return Err(BadUsage(format!(
             "the fault {} needs nodes that the harness runs\n\
-             hint: --faults none, client-pause, or command with the adapter's own",
+             hint: use --faults none, client-pause, or command (a [[fault]] of the adapter file)",
             kind.name
         )));
     }
@@ -500,7 +501,7 @@ fn check_faults(
 
     if let Some(kind) = faults.iter().find(|kind| spec.nodes < kind.nodes_min) {
         return Err(BadUsage(format!(
-            "the fault {} needs at least {} nodes\nhint: --nodes 5, or other --faults, such as kill",
+            "the fault {} needs at least {} nodes\nhint: use --nodes 5, or other --faults, such as kill",
             kind.name, kind.nodes_min
         )));
     }
@@ -515,7 +516,7 @@ fn check_nodes(system: &Adapter, settings: &Settings, spec: &RunSpec) -> Result<
     if is_loopback && system.has_own_ports() {
         return Err(BadUsage(format!(
             "--platform loopback does not run the system {}\n\
-             hint: --platform namespaces",
+             hint: use --platform namespaces",
             system.name()
         )));
     }
@@ -534,8 +535,9 @@ fn check_fail_fast(spec: &RunSpec, promise: Promise, workload: &Workload) -> Res
         return Ok(());
     }
     Err(BadUsage(format!(
-        "--fail-fast cannot judge this run of the workload {}: only the end shows whether anything \
-        is lost\nhint: leave out --property or --fail-fast",
+        "--fail-fast cannot check this run of the workload {}: only the end shows whether \
+         anything is lost\n\
+         hint: leave out --property or --fail-fast",
         workload.name
     )))
 }
@@ -557,7 +559,8 @@ fn concurrency(spec: &RunSpec, workload: &Workload) -> Result<usize, BadUsage> {
     if concurrency < needed {
         return Err(BadUsage(format!(
             "--concurrency {concurrency} is too few: {} keys need {needed} clients, {} each, or \
-            stale reads cannot be seen\nhint: fewer --keys, or leave --concurrency out",
+             stale reads cannot be seen\n\
+             hint: use fewer --keys, or leave --concurrency out",
             spec.keys, workload.clients_per_key
         )));
     }
@@ -578,8 +581,8 @@ fn setup(
     let table = description.parameters();
     if table.is_empty() || !description.uses_option("setup") {
         return Err(BadUsage(format!(
-            "--setup {spec}: the system {} has no parameters of a setup\n\
-             hint: `{} list setups`, or --settings",
+            "--setup {spec}: the system {} has no setup parameters\n\
+             hint: see `{} list setups`, or use --settings",
             description.name(),
             program::command()
         )));
@@ -614,7 +617,7 @@ mod tests {
         let refused = |more: &[&str]| {
             let given = ["--fail-fast"].iter().chain(more);
             let resolved = ResolvedRun::resolve(RunSpec::try_parse_from(given).unwrap());
-            resolved.err().is_some_and(|error| error.0.starts_with("--fail-fast cannot judge"))
+            resolved.err().is_some_and(|error| error.0.starts_with("--fail-fast cannot check"))
         };
         assert!(!refused(&[]));
         assert!(!refused(&["--read-mode", "local"]));

@@ -22,7 +22,7 @@ const OBSERVER_RATE: f64 = 100.0;
 pub(super) fn fit_to_own_load(spec: &mut RunSpec, description: &Adapter) -> Result<(), BadUsage> {
     if spec.read_only_nodes > 0 || spec.fail_fast || spec.final_reads == FinalReads::EachLeader {
         return Err(BadUsage(
-            "--read-only-nodes, --fail-fast and --final-reads need a client in the description"
+            "--read-only-nodes, --fail-fast and --final-reads need a client in the adapter file"
                 .to_owned(),
         ));
     }
@@ -48,7 +48,7 @@ pub(super) fn check_steps(run: &ResolvedRun) -> Result<(), String> {
     let services =
         if description.has_services() { description.services(run.spec.nodes) } else { Vec::new() };
     if services.len() > 1 && run.spec.keep_quorum {
-        return Err("--keep-quorum is for a system with one service\nhint: `spare` keeps faults from a service".to_owned());
+        return Err("--keep-quorum is for a system with one service\nhint: `spare` exempts a service from faults".to_owned());
     }
     for planned in &run.plan {
         let variant = planned.fault.variant();
@@ -59,7 +59,7 @@ pub(super) fn check_steps(run: &ResolvedRun) -> Result<(), String> {
         let mut spared = services.iter().filter(is_spared).flat_map(|service| &service.nodes);
         if let Some(node) = spared.find(|node| spec.named_nodes().contains(node)) {
             return Err(format!(
-                "the step `{} {variant}`: the description spares {node} this fault",
+                "the step `{} {variant}`: the adapter file exempts {node} from this fault",
                 planned.kind.name
             ));
         }

@@ -47,13 +47,18 @@ pub(in crate::run) fn find(
         BadUsage(format!("{option} {}: {reason}\nhint: {hint}", given.display()))
     };
     let expected = "a breakwater-server or breakwater program, its folder, or `built-in`";
-    let path = file(given).ok_or_else(|| refuse("there is no program of the store", expected))?;
+    let path = file(given)
+        .ok_or_else(|| refuse("no program of the built-in store was found", expected))?;
     let version = Command::new(&path).arg("--version").stdin(Stdio::null()).output();
-    let version = version.map_err(|error| refuse(&format!("run it: {error}"), expected))?;
-    let subcommand = subcommand(&String::from_utf8_lossy(&version.stdout))
-        .ok_or_else(|| refuse("its --version names no program of the store", expected))?;
+    let version = version.map_err(|error| refuse(&format!("cannot run it: {error}"), expected))?;
+    let subcommand = subcommand(&String::from_utf8_lossy(&version.stdout)).ok_or_else(|| {
+        refuse("its --version output is not that of the built-in store", expected)
+    })?;
     if subcommand == SERVE && spec.bug.is_some() {
-        return Err(refuse("a server has no planted bugs", "leave --bug out, or name a harness"));
+        return Err(refuse(
+            "breakwater-server has no planted bugs",
+            "leave --bug out, or give the path of a breakwater program",
+        ));
     }
     Ok(NodeProgram { path, subcommand })
 }

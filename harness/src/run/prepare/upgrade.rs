@@ -76,7 +76,7 @@ fn folder_of(description: &Adapter, folder: &Path) -> Result<PathBuf, BadUsage> 
     let name = description.upgrade_program().ok_or_else(|| {
         BadUsage(format!(
             "--upgrade-to does not work for the system {}\n\
-             hint: its description needs a section [upgrade]; see docs/reference/description.md",
+             hint: its adapter file needs a section [upgrade]; see docs/reference/description.md",
             description.name()
         ))
     })?;
@@ -84,7 +84,7 @@ fn folder_of(description: &Adapter, folder: &Path) -> Result<PathBuf, BadUsage> 
     absolute.filter(|folder| systems::program_in(folder, name).is_some()).ok_or_else(|| {
         BadUsage(format!(
             "--upgrade-to {}: there is no program {name}\n\
-             hint: the folder of an unpacked package or archive",
+             hint: give the folder of an unpacked package or archive",
             folder.display()
         ))
     })

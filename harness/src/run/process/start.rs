@@ -69,7 +69,8 @@ pub(crate) fn enter_platform(options: &ResolvedRun) -> anyhow::Result<ChosenPlat
         Chosen::Loopback { why } if description.has_own_ports() => {
             let name = description.name();
             anyhow::bail!(
-                "the nodes of the system {name} can be cut off on the platform namespaces only: {why}\n\
+                "the nodes of the system {name} can be partitioned only with --platform \
+                 namespaces: {why}\n\
                  hint: `{} doctor` says how to enable it",
                 program::command()
             )

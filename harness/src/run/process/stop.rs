@@ -45,8 +45,8 @@ impl Stop {
                     None => first = Some(Instant::now()),
                 }
                 tracing::warn!(
-                    "stopping: healing faults and judging the history so far; press Ctrl-C again \
-                    to exit at once"
+                    "stopping: healing faults and checking the history so far; press Ctrl-C again \
+                     to exit at once"
                 );
                 let _ = sender.send(true);
             }

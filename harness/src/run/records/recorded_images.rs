@@ -68,7 +68,7 @@ pub(crate) fn enter_harness(
     let Some(recorded) = harness_of(info) else {
         if given.is_some_and(|given| given != "none") {
             output::note(
-                "warning: --harness-image has no effect: this is no sealed run from a known image",
+                "warning: --harness-image has no effect: this is not a simulated run from a known image",
             );
         }
         return Ok(());

@@ -8,7 +8,7 @@ pub(crate) const CREATED: &str = "created.json";
 
 /// The folder of a run cannot be created.
 #[derive(Debug, thiserror::Error)]
-#[error("create {}: {source}\nhint: --out must name a folder that can be written to", path.display())]
+#[error("cannot create {}: {source}\nhint: --out must name a folder that can be written to", path.display())]
 pub struct RunFolderError {
     path: PathBuf,
     source: io::Error,

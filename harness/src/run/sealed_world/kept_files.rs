@@ -36,7 +36,7 @@ static MACHINE: OnceLock<File> = OnceLock::new();
 
 /// Keeps the files of a run that has just ended, below the results folder `out`.
 pub(super) fn keep(run: &Path, out: &Path) -> anyhow::Result<()> {
-    let world = repetition::read(run).context("read world.json")?;
+    let world = repetition::read(run).context("cannot read world.json")?;
     let project = world.places.and_then(|places| places.project);
     let mut snapshot = Snapshot::take(&world.files, &world.ended.fingerprint, project.as_deref());
     // Images and compose files are read outside of the world, so such a project is needed anyway.
@@ -46,7 +46,7 @@ pub(super) fn keep(run: &Path, out: &Path) -> anyhow::Result<()> {
         path == harness || project.as_ref().is_some_and(|it| path.starts_with(it))
     });
     let size: u64 = snapshot.contents().map(|(_, _, size)| size).sum();
-    ensure!(size <= GIB_MAX << 30, "they have more than {GIB_MAX} GiB");
+    ensure!(size <= GIB_MAX << 30, "they are larger than {GIB_MAX} GiB");
     let folder = run.join(FOLDER);
     fs::create_dir(&folder)?;
     let write = || -> anyhow::Result<()> {
@@ -106,7 +106,7 @@ pub(crate) fn store(source: &Path, target: &Path, out: &Path) -> anyhow::Result<
         let _ = fs::create_dir_all(&pool).and_then(|()| fs::hard_link(target, pool.join(hash)));
         Ok(())
     };
-    store().with_context(|| format!("copy {}", source.display()))
+    store().with_context(|| format!("cannot copy {}", source.display()))
 }
 
 /// Lets this process and its runs see the kept files of a run, if the machine differs. From then on only writes

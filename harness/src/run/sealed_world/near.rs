@@ -46,7 +46,7 @@ pub(crate) fn check(run: &ResolvedRun) -> Result<(), BadUsage> {
         return Ok(());
     }
     Err(BadUsage(format!(
-        "--near has {}, and the run has {} at events\nhint: one time for each, in their order",
+        "--near has {}, and the run has {} at events\nhint: give one time for each such step, in their order",
         words::counted(given as u64, "time"),
         words::counted(steps as u64, "step"),
     )))
@@ -63,7 +63,7 @@ pub(super) fn replacement(run: &ResolvedRun, faults: &[FaultRecord]) -> Option<N
         let missed = near.filter(|_| triggered_at(&steps, position, faults).is_none());
         let other = missed.and_then(|near| at_other_event(step, near, run.spec.time_limit));
         sentences.extend(other.iter().map(|other| {
-            format!("the event of `{step}` never came, so the fault struck near it: `{other}`")
+            format!("the event of `{step}` never came, so the fault was injected at a nearby event: `{other}`")
         }));
         placed.push(Placed { step: other.unwrap_or_else(|| step.clone()), near });
     }

@@ -28,7 +28,7 @@ impl Observation {
         observe.functions_from = self.functions_from;
         observe.has_details = self.has_details;
         if let Some(path) = &self.skipped {
-            let text = fs::read(path).with_context(|| format!("read {}", path.display()))?;
+            let text = fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
             observe.skipped = serde_json::from_slice(&text)?;
         }
         Ok(observe)

@@ -63,7 +63,7 @@ pub(crate) fn run(options: &ResolvedRun) -> anyhow::Result<Option<Finished>> {
             return Ok(None);
         };
         let runtime =
-            tokio::runtime::Runtime::new().context("start the threads of the checkers")?;
+            tokio::runtime::Runtime::new().context("cannot start the threads of the checkers")?;
         let folder = run_folder.path();
         let nearby = near::replacement(&options, &recorded.faults);
         let judged = runtime.block_on(run::judge(&options, &info, &mut recorded, &folder));
@@ -223,8 +223,7 @@ fn trace(
         exit_code::UNKNOWN => return Ok(None),
         status => {
             let last_output = node_logs::tail(&folder.join(sealed::OUTPUT), OUTPUT_LINES);
-            let mut text =
-                format!("the harness inside of the sealed world ended with code {status}");
+            let mut text = format!("the harness inside the simulation exited with code {status}");
             // Otherwise they were just shown.
             if options.is_silent() {
                 text += &format!(":\n{}", last_output.trim_end());
@@ -234,8 +233,9 @@ fn trace(
             }
             if ["status 127", "not on the PATH"].iter().any(|sign| last_output.contains(sign)) {
                 let path = search_path::with_usual(&folders);
-                text +=
-                    &format!("\nhint: the PATH of the world is {path}; --search-path adds folders");
+                text += &format!(
+                    "\nhint: the PATH in the simulation is {path}; --search-path adds folders"
+                );
             }
             anyhow::bail!(text)
         }
@@ -415,7 +415,7 @@ fn say(options: &ResolvedRun, ended: &Ended) {
         return;
     }
     output::note(&format!(
-        "sealed world: {:.1} s of virtual time in {:.1} s, {} system calls",
+        "simulation: {:.1} s of virtual time in {:.1} s, {} system calls",
         ended.virtual_time.as_secs_f64(),
         ended.real_time.as_secs_f64(),
         ended.calls

@@ -32,14 +32,14 @@ const BACKOFF_DIVISOR: u32 = 16;
 
 /// Differences from real machines, for the report.
 pub(super) const NOTES: [&str; 7] = [
-    "a sealed world: the unchanged server programs ran under a tracer, one thread at a time, with \
-     a virtual clock; all times of the run are virtual",
+    "deterministic simulation: the unchanged server programs ran under a tracer, one thread at a \
+     time, with a virtual clock; all times of the run are virtual",
     "exact: the same seed, programs and machine give the same history, byte for byte; the command \
      `replay FOLDER` repeats the run and compares the two",
     "exact: faults begin and end at the planned moment of virtual time",
     "not exact: computing takes no time, so overload and long pauses of a garbage collector never \
      show",
-    "threads change and stall for up to 51 ms at system calls, at random; races between \
+    "threads are switched and stalled for up to 51 ms at system calls, at random; races between \
      two system calls are not explored",
     "for TCP a lost or damaged packet is a delay, and acknowledgements are never lost",
     "the data of the nodes is in memory, and a sync takes a random time, mostly 0.1 to \
@@ -339,6 +339,7 @@ impl Clocks for Sealed {
     }
 
     fn confirm(&self, _: i32) -> Result<String, String> {
-        Ok("the tracer, which gives all its processes their time, has set its clock".to_owned())
+        Ok("the simulator, which provides the time to all its processes, has set its clock"
+            .to_owned())
     }
 }

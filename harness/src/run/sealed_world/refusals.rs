@@ -15,7 +15,7 @@ pub(crate) fn check(spec: &RunSpec, description: &Adapter) -> Result<(), BadUsag
     check_description(description)?;
     if spec.hold {
         return refuse(
-            "has no --hold: nobody outside can reach the nodes\nhint: --keep-data".to_owned(),
+            "does not support --hold, because simulated nodes cannot be reached from outside\nhint: --keep-data keeps their data".to_owned(),
         );
     }
     Ok(())
@@ -32,7 +32,7 @@ pub(super) fn check_visible<'a>(
     });
     let Some(path) = hidden.next() else { return Ok(()) };
     Err(BadUsage(format!(
-        "--world sealed cannot see {}: it has its own files there\nhint: move it into the folder of the description",
+        "--world sealed cannot see {}: the simulation has its own files at that path\nhint: move it into the folder of the adapter file",
         path.display()
     )))
 }
@@ -41,7 +41,7 @@ fn check_description(description: &Adapter) -> Result<(), BadUsage> {
     let Some(why) = description.sealed_refusal() else { return Ok(()) };
     let system = description.name();
     Err(BadUsage(format!(
-        "--world sealed does not run the system {system}: {why}\nhint: --world real"
+        "--world sealed does not run the system {system}: {why}\nhint: use --world real"
     )))
 }
 
@@ -51,8 +51,8 @@ pub(crate) fn check_run(folder: &Path, info: &RunInfo) -> Result<(), BadUsage> {
         return Ok(());
     }
     Err(BadUsage(format!(
-        "{} was not made in a sealed world, and only such runs repeat exactly\n\
-         hint: make it with --world sealed",
+        "{} is not a simulated run, and only simulated runs repeat exactly\n\
+         hint: run the test with --world sealed",
         folder.display()
     )))
 }

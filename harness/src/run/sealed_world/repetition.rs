@@ -117,8 +117,8 @@ pub(crate) fn warn_of_maker(run: &Path) -> Maker {
     }
     if ended(run).is_some_and(|ended| ended.fingerprint.code.is_empty()) {
         output::note(
-            "warning: this run comes from a site, which has no hashes of programs and files, so changes to \
-             them cannot be named",
+            "warning: this run comes from an exported site, which has no hashes of programs and \
+             files, so changes to them cannot be detected",
         );
         return Maker::Another;
     }
@@ -130,7 +130,7 @@ pub(crate) fn warn_of_maker(run: &Path) -> Maker {
         format!("{before}, and this is {now}")
     };
     output::note(&format!(
-        "warning: another version of the harness made this run ({}), so other bytes are expected",
+        "warning: another version of the harness made this run ({}), so the replay may not be identical",
         output::one_line(&versions)
     ));
     Maker::Another
@@ -182,7 +182,7 @@ pub(crate) fn warn_of_changes(run: &Path, description: Option<&Path>) {
     }
     if !changes.is_empty() && !run.join(kept_files::FOLDER).exists() {
         output::note(&format!(
-            "hint: this run has no {}/ with its programs; only failed runs keep that folder, and a site leaves it out",
+            "hint: this run has no {}/ with its programs; only failed runs keep that folder, and an exported site leaves it out",
             kept_files::FOLDER
         ));
     }
@@ -211,7 +211,10 @@ pub(crate) fn compare(before: &Path, now: &Path) -> io::Result<Repetition> {
     }
     let calls = |run: &Path| run.join(sealed::CALLS);
     if !calls(before).exists() {
-        lines.push(format!("system calls   not compared: a site leaves out {}", sealed::CALLS));
+        lines.push(format!(
+            "system calls   not compared: an exported site leaves out {}",
+            sealed::CALLS
+        ));
         return Ok(Repetition { is_exact, has_same_history, lines });
     }
     lines.push(match sealed::compare(&calls(before), &calls(now))? {

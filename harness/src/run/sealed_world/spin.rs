@@ -21,7 +21,7 @@ pub(super) fn record(folder: &Path, spin: &Spin, ended: &Ended) -> anyhow::Resul
     let has_begun = folder.join("history.jsonl").metadata().is_ok_and(|history| history.len() > 0);
     anyhow::ensure!(
         has_begun,
-        "{summary} before the first operation: {reason}\nhint: --world real"
+        "{summary} before the first operation: {reason}\nhint: use --world real"
     );
 
     record_hang(folder, format!("{summary}: {reason}"), ended.virtual_time)

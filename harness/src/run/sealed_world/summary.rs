@@ -29,7 +29,7 @@ const PLACES_MAX: usize = 8;
 /// One sentence for each fact.
 pub(super) fn sentences(outcome: &Outcome) -> Vec<String> {
     let processors = words::counted(outcome.processors, "processor");
-    let mut sentences = vec![format!("sealed; programs saw {processors}")];
+    let mut sentences = vec![format!("simulated; programs saw {processors}")];
     sentences.extend(limits(outcome));
     sentences
 }
@@ -55,7 +55,7 @@ pub(super) fn limits(outcome: &Outcome) -> Vec<String> {
         calls.entry(&refused.program).or_default().push(format!("{} ({times})", refused.call));
     }
     let refusal = |(program, calls): (&str, Vec<String>)| {
-        format!("refused calls of {program}: {}", words::list(&calls))
+        format!("unsupported system calls of {program}: {}", words::list(&calls))
     };
     let mut sentences: Vec<String> = calls.into_iter().map(refusal).collect();
     if !outcome.read_only.is_empty() {

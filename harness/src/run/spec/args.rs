@@ -75,7 +75,7 @@ pub struct RunArgs {
     #[arg(long, value_name = "FOLDER")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub upgrade_to: Option<PathBuf>,
-    /// The description of your own system; see `init`
+    /// The adapter file of your own system; see `init`
     ///
     /// A TOML file, or `python-example`; see docs/reference/description.md.
     #[arg(long, value_name = "FILE")]
@@ -86,15 +86,15 @@ pub struct RunArgs {
     #[arg(long, value_enum, default_value_t = World::Real)]
     #[serde(skip_serializing_if = "World::is_real")]
     pub world: World,
-    /// Log every system call of a sealed world, with its data
+    /// Log every system call of a simulated run, with its data
     #[arg(long, hide = true)]
     #[serde(skip)]
     pub full_log: bool,
-    /// Show the real clock in one system call of a sealed world
+    /// Show the real clock in one system call of a simulated run
     #[arg(long, hide = true)]
     #[serde(skip)]
     pub leak_clock: bool,
-    /// Give a sealed world another future without faults from this moment on; `why` uses it
+    /// Branch a simulated run at this moment, and continue without faults; `why` uses it
     #[arg(long, hide = true, num_args = 2, value_names = ["NANOSECONDS", "SEED"])]
     #[serde(skip)]
     pub branch: Vec<u64>,
@@ -109,7 +109,7 @@ pub struct RunArgs {
     pub fabric: FabricChoice,
     /// Duration of the run
     ///
-    /// Without start, recovery and judging.
+    /// Excludes startup, recovery and checking.
     #[arg(long, default_value = "60s", value_parser = duration, value_name = "TIME")]
     #[serde(serialize_with = "serialize_duration")]
     pub time_limit: Duration,
@@ -120,7 +120,7 @@ pub struct RunArgs {
     /// Order and number of the faults
     #[arg(long = "fault-order", alias = "program", value_name = "ORDER", value_enum, default_value_t = Program::Mix)]
     pub program: Program,
-    /// Most faults active at the same time; one with --keep-quorum
+    /// Maximum number of faults active at the same time; one with --keep-quorum
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=16))]
     pub faults_at_once: u8,
     /// Never leave fewer than a majority of the nodes connected and running
@@ -131,8 +131,8 @@ pub struct RunArgs {
     /// With --adapter, the default is a rate of at most 250 that the system has served in a short probe.
     #[arg(long, default_value_t = 250.0, allow_negative_numbers = true)]
     pub rate: f64,
-    /// Number of clients, up to 10000; 0 for as many as the workload needs, at least one for each node, and
-    /// spares for those that hang
+    /// Number of clients, up to 10000; 0 for as many as the workload needs, at least one for each node,
+    /// and extra clients to replace those that hang
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(0..=10_000))]
     pub concurrency: u16,
     /// Number of keys in use at the same time, 1 to 1000
@@ -157,10 +157,10 @@ pub struct RunArgs {
     /// Consistency of reads
     #[arg(long, value_enum, default_value_t = ReadMode::Linearizable)]
     pub read_mode: ReadMode,
-    /// Judge the run by the guarantees of this read mode [default: the value of --read-mode]
+    /// Check the run against the guarantees of this read mode [default: the value of --read-mode]
     #[arg(long, value_enum)]
     pub judge_as: Option<ReadMode>,
-    /// Judge the run by this property instead, such as snapshot-isolation; see `list properties`
+    /// Check the run against this property instead, such as snapshot-isolation; see `list properties`
     #[arg(long, value_name = "NAME")]
     pub property: Option<String>,
     /// Storage of the nodes
@@ -189,17 +189,17 @@ pub struct RunArgs {
     /// at restarts
     #[arg(long, default_value = "plain", value_name = "SETUP")]
     pub setup: SetupSpec,
-    /// Plant a defect in the store; see `list bugs`
+    /// Plant a bug in the built-in store; see `list bugs`
     #[arg(long, value_name = "NAME")]
     pub bug: Option<String>,
     /// End the run at the first proved violation
     #[arg(long)]
     pub fail_fast: bool,
-    /// Time limit for judging the history
+    /// Time limit for checking the history
     #[arg(long = "check-budget", alias = "check-time-budget", default_value = "60s", value_parser = duration, value_name = "TIME")]
     #[serde(serialize_with = "serialize_duration")]
     pub check_time_budget: Duration,
-    /// Memory limit for judging the history
+    /// Memory limit for checking the history
     #[arg(long, default_value = "2GiB", value_parser = bytes, value_name = "SIZE")]
     pub check_memory_budget: usize,
     /// Print results.json instead of the summary

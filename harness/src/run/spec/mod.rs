@@ -33,7 +33,7 @@ use crate::usage::{BadUsage, duration};
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
 #[non_exhaustive]
 pub enum Ending {
-    /// No further one.
+    /// No final fault.
     #[default]
     None,
     /// All nodes are killed, and started again.
@@ -57,10 +57,10 @@ pub enum FirstStart {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
 #[non_exhaustive]
 pub enum FinalReads {
-    /// The one that the run ends with.
+    /// Only the leader at the end of the run.
     #[default]
     Once,
-    /// Each node in turn; needs the operator command `transfer`.
+    /// Each node in turn; needs the admin command `transfer`.
     EachLeader,
 }
 
@@ -95,20 +95,21 @@ pub struct RunSpec {
     /// with its default options, `posix` has all that POSIX allows
     #[arg(long, value_name = "MODEL")]
     pub disk_model: Option<DiskModel>,
-    /// The state of the writes that the nodes made before the run began
+    /// Whether the writes that the nodes made before the run began are durable
     #[arg(long, value_enum, default_value_t, value_name = "STATE")]
     pub first_start: FirstStart,
-    /// Folders with programs, separated by colons. A sealed world searches them before the usual
-    /// ones; by default they are those of your PATH with a program that the description names
+    /// Folders with programs, separated by colons. A simulated run searches them before the usual ones;
+    /// by default they are those of your PATH with a program that the adapter file names
     #[arg(long, value_parser = search_path::parse, value_name = "FOLDERS")]
     pub search_path: Option<String>,
     /// A further fault, such as '3s for 1s: kill n2'; may be repeated
     ///
-    /// In a sealed world it can wait for an event: '3s for 1s: kill one, after rename: *.snap'.
+    /// In a simulated run it can wait for an event: '3s for 1s: kill one, after rename: *.snap'.
     #[arg(long = "step", value_name = "STEP")]
     pub steps: Vec<Step>,
-    /// For each step at an event, the time at which it once struck, separated by commas. If the event
-    /// never comes, the fault strikes at another one near that time, and the run says so
+    /// For each step that waits for an event, the time at which it fired in an earlier run, separated by
+    /// commas. If the event never comes, the fault fires at another event near that time, and the run
+    /// says so
     #[arg(long, value_name = "TIMES")]
     pub near: Option<String>,
     /// Let the cluster recover between faults, so that no later one can cure a stuck node
@@ -126,7 +127,7 @@ pub struct RunSpec {
     /// A run without --interval sets this for its random faults; see docs/reference/faults.md.
     #[arg(long, hide = true)]
     pub(crate) paced: bool,
-    /// Whether clients have spares
+    /// Whether extra clients take over from clients that hang
     #[arg(long, hide = true, value_enum, default_value_t)]
     pub(crate) spares: SpareClients,
     /// End the load at this time, without changing anything before it
@@ -150,7 +151,7 @@ pub struct RunSpec {
     /// The time between two samples of the roles, for a system whose leaders change quickly
     #[arg(long, hide = true, value_parser = crate::usage::duration)]
     pub(crate) role_interval: Option<Duration>,
-    /// End with a fault of all nodes, which shows damage that memory has hidden
+    /// End with a fault of all nodes, which reveals damage on disk that in-memory state has hidden
     #[arg(long, value_enum, default_value_t)]
     pub ending: Ending,
     /// The leaders under which the final reads run
@@ -165,30 +166,30 @@ pub struct RunSpec {
     /// Operations that the clients leave out, separated by commas, such as cas
     #[arg(long, value_name = "NAMES")]
     pub without_operations: Option<String>,
-    /// Optional operations that the clients make with every seed, such as compact; see `list workloads`
+    /// Optional operations that the clients run with every seed, such as compact; see `list workloads`
     #[arg(long, value_name = "NAMES")]
     pub with_operations: Option<String>,
 
     /// Use a random mix of operations, with random sizes
     #[arg(long)]
     pub vary_load: bool,
-    /// Concentrate the load on the faults: little between them, and volleys as they begin and heal
+    /// Concentrate the load on the faults: little between them, and bursts as they begin and heal
     #[arg(long)]
     pub bursts: bool,
-    /// A limit on a figure, such as 'failover under 2s'; may be repeated
+    /// A threshold for a metric, such as 'failover under 2s'; may be repeated
     ///
     /// A missed limit makes the run invalid. Further examples: 'quiet p99 under 50ms', 'write
     /// availability over 90%', 'recovery after kill under 5s'; see docs/reference/figures.md.
     #[arg(long = "limit", value_parser = value::limit, value_name = "LIMIT")]
     pub limits: Vec<Limit>,
-    /// Repeat a sealed run of an earlier release: leave out newer work, whose system calls would move
+    /// Repeat a simulated run of an earlier release: leave out newer work, whose system calls would move
     /// all times
     #[arg(long, hide = true)]
     pub(crate) earlier_release: bool,
-    /// The records that a sealed world makes, as `hunt`, `trace` and `why` ask for them
+    /// The records that a simulated run makes, as `hunt`, `trace` and `why` ask for them
     #[arg(long, hide = true, value_parser = |text: &str| serde_json::from_str::<Observation>(text))]
     pub(crate) observe: Option<Observation>,
-    /// The place at which a sealed world halts, as `debug` gives it
+    /// The place at which a simulated run halts, as `debug` gives it
     #[arg(long, hide = true, value_parser = |text: &str| serde_json::from_str::<Halt>(text))]
     pub(crate) halt: Option<Halt>,
 }
@@ -255,7 +256,7 @@ impl RunSpec {
         let path = folder.join(crate::scenario::FILE);
         if !path.exists() {
             return Err(BadUsage(format!(
-                "{} is missing\nhint: runs of earlier versions have none; use the command in run.json",
+                "{} is missing\nhint: runs of earlier versions do not have this file; use the command in run.json",
                 path.display()
             )));
         }

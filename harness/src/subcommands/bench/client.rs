@@ -19,7 +19,7 @@ const OPERATION_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LoadError {
     /// The connection failed.
-    #[error("connect to {address}: {reason}")]
+    #[error("cannot connect to {address}: {reason}")]
     Connect {
         /// The node.
         address: SocketAddr,
@@ -30,7 +30,7 @@ pub enum LoadError {
     #[error("{0}")]
     Refused(String),
     /// A key that was written before is missing, or its value has another size.
-    #[error("the wrong value: {0}")]
+    #[error("a read returned the wrong value: {0}")]
     WrongValue(String),
 }
 

@@ -30,7 +30,7 @@ pub enum BenchError {
     #[error(transparent)]
     Store(#[from] RunFolderError),
     /// The data folder, or the disk below it, cannot be used.
-    #[error("use {} for data: {source}\nhint: --data must name a folder that can be written to", path.display())]
+    #[error("cannot use {} for data: {source}\nhint: --data must name a folder that can be written to", path.display())]
     Data {
         /// The folder.
         path: PathBuf,
@@ -44,7 +44,7 @@ pub enum BenchError {
     #[error(transparent)]
     Write(#[from] WriteError),
     /// The signal handlers cannot be installed.
-    #[error("prepare the bench: {0}")]
+    #[error("cannot prepare the bench: {0}")]
     Prepare(#[from] std::io::Error),
 }
 

@@ -35,7 +35,7 @@ const VALUES: usize = 256;
 #[derive(Debug, thiserror::Error)]
 pub enum LoadFailure {
     /// A thread or its runtime could not be started.
-    #[error("start a thread of clients")]
+    #[error("cannot start a thread of clients")]
     Thread(#[source] std::io::Error),
     /// A thread has panicked.
     #[error("a thread of clients panicked")]
@@ -47,7 +47,9 @@ pub enum LoadFailure {
     #[error("the clients have not connected within {0:?}")]
     NotConnected(Duration),
     /// The keys could not be written in time.
-    #[error("write the keys before the first round: {written} of {keys} in {limit:?}{why}")]
+    #[error(
+        "cannot write the keys before the first round: only {written} of {keys} in {limit:?}{why}"
+    )]
     Preload {
         /// Number of written keys.
         written: usize,

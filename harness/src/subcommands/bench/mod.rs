@@ -56,7 +56,7 @@ pub(crate) fn run(args: BenchArgs) -> anyhow::Result<Tally> {
     args.check()?;
     if !crate::host::is_optimised() {
         output::note(
-            "warning: this build is not optimised, so the figures understate its speed\n\
+            "warning: this build is not optimised, so the metrics understate its speed\n\
              hint: cargo run --release -p harness -- bench",
         );
     }

@@ -134,7 +134,7 @@ impl BenchArgs {
             || self.clients.iter().any(|clients| !(1..=10_000).contains(clients))
         {
             return refuse(
-                "--clients: between 1 and 10000\nhint: --clients 1,16,64,256".to_owned(),
+                "--clients must be between 1 and 10000\nhint: --clients 1,16,64,256".to_owned(),
             );
         }
         if self.duration < DURATION_MIN {
@@ -148,12 +148,12 @@ impl BenchArgs {
         }
         if !(1..=1 << 20).contains(&self.value_bytes) {
             return refuse(
-                "--value-bytes: between 1 and 1048576\nhint: --value-bytes 256".to_owned(),
+                "--value-bytes must be between 1 and 1048576\nhint: --value-bytes 256".to_owned(),
             );
         }
         if self.keys.saturating_mul(self.value_bytes) > DATA_BYTES_MAX {
             return refuse(
-                "--keys times --value-bytes is more than 1 GiB\nhint: fewer or smaller".to_owned(),
+                "--keys times --value-bytes is more than 1 GiB\nhint: use fewer keys or smaller values".to_owned(),
             );
         }
         if self.fsync == FsyncMode::Off && self.compare == Some(Compared::Etcd) {

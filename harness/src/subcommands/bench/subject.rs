@@ -61,7 +61,7 @@ pub enum SubjectError {
     #[error(transparent)]
     Cluster(#[from] ClusterError),
     /// A node has ended by itself.
-    #[error("{system}: {node} has ended by itself\nhint: its log is in {logs}")]
+    #[error("{system}: {node} exited unexpectedly\nhint: its log is in {logs}")]
     NodeGone {
         /// The system.
         system: &'static str,
@@ -71,7 +71,9 @@ pub enum SubjectError {
         logs: String,
     },
     /// No node leads.
-    #[error("{system}: no node leads after {LEADER_LIMIT:?}\nhint: the nodes' logs are in {logs}")]
+    #[error(
+        "{system}: there is no leader after {LEADER_LIMIT:?}\nhint: the nodes' logs are in {logs}"
+    )]
     NoLeader {
         /// The system.
         system: &'static str,

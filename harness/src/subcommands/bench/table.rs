@@ -153,7 +153,7 @@ fn notes(report: &Report) -> Vec<String> {
     let busy = busy.count() as u64;
     if busy > 0 {
         notes.push(format!(
-            "in {} the clients used nearly all of their threads (--client-threads)",
+            "in {} the clients nearly saturated their threads; raise --client-threads",
             counted(busy, "measurement")
         ));
     }

@@ -175,7 +175,7 @@ impl Checklist {
         if !self.failed.is_empty() {
             (Verdict::Invalid, format!("failed: {}", self.failed.join(", ")))
         } else if self.is_stopped() {
-            (Verdict::Unknown, "stopped before all parts were tried".to_owned())
+            (Verdict::Unknown, "stopped before all parts were tested".to_owned())
         } else {
             (
                 Verdict::Valid,

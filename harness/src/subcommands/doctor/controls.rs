@@ -42,8 +42,9 @@ const FOLDER_HINT: &str = "disk faults reach only {{ data }}, so the nodes must 
     If they keep nothing, write `keeps-data = false` in [node]";
 const CLIENT_HINT: &str = "the client may talk to another server than that of `open`, or the nodes may \
     keep a copy outside of {{ data }}. If they keep nothing, write `keeps-data = false` in [node]";
-const MODEL_HINT: &str = "the workload needs an operation that reads, with `final = true`, and a model \
-    that checks its result. If it has no lasting state, write `keeps-data = false` in its section";
+const MODEL_HINT: &str = "the workload needs an operation that reads, with `final = true`, and a \
+                          model that checks its result. If it has no persistent state, write \
+                          `keeps-data = false` in its section";
 
 /// Makes the controls of a workload, on clusters whose files are below `root`.
 pub(super) fn make(
@@ -100,7 +101,7 @@ fn attempt(trial: &Trial) -> Result<Observed, String> {
     let is_template = trial.description.has_own_load();
     if is_template && templates::sequence(trial).is_empty() {
         let sentence =
-            "has no test commands; the assertions of its services are its evidence".to_owned();
+            "has no test commands; only the assertions of its services check the system".to_owned();
         return Ok(Observed::OfTemplate { sentence, idle: BTreeMap::new() });
     }
     if is_template && templates::servers(trial).is_empty() {
@@ -140,7 +141,9 @@ fn attempt(trial: &Trial) -> Result<Observed, String> {
         });
     }
     if !trial.description.keeps_data(trial.options.first().workload.name) {
-        return Ok(Observed::OutageOnly { reason: "the description keeps no data".to_owned() });
+        return Ok(Observed::OutageOnly {
+            reason: "the adapter file says that the nodes keep no data".to_owned(),
+        });
     }
 
     for wiped in &mut nodes {
@@ -254,9 +257,11 @@ fn explain(trial: &Trial, reads: Reads, stray: Option<String>) -> Observed {
         hint: hint.to_owned(),
         is_about_disks: hint == FOLDER_HINT && is_built_in,
     };
-    let allowed = || Observed::OutageOnly {
-        reason: "its guarantee allows what came after the loss, so it may miss lost writes"
+    let allowed = || {
+        Observed::OutageOnly {
+        reason: "the workload's consistency model allows the results seen after the data loss, so it may miss lost writes"
             .to_owned(),
+    }
     };
     match (reads, stray) {
         (Reads::Different, _) if is_built_in => allowed(),

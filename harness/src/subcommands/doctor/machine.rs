@@ -17,7 +17,7 @@ pub(super) fn table() -> anyhow::Result<String> {
         .map_or("yes".to_owned(), |MissingCapability { reason, remedy }| {
             format!("no   {reason}\n{:25}enable: {remedy}", "")
         });
-    Ok(format!("{:20}{sealed}\n{}", "sealed world", platform::doctor(&machine.capabilities)))
+    Ok(format!("{:20}{sealed}\n{}", "simulation", platform::doctor(&machine.capabilities)))
 }
 
 /// Names the worlds and faults that this system cannot have here. Returns whether its nodes can run.

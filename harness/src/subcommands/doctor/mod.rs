@@ -53,7 +53,7 @@ const CONTROLS: &str = "controls";
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("subject").multiple(true))]
 pub(crate) struct DoctorArgs {
-    /// Try the description in this file
+    /// Try the adapter file in this file
     #[arg(long, value_name = "FILE", group = "subject")]
     adapter: Option<PathBuf>,
     /// Try a built-in system; see `list systems`
@@ -77,7 +77,7 @@ pub(crate) struct DoctorArgs {
     /// Folder for the logs, which are kept if a part fails
     #[arg(long, default_value = "results", value_name = "FOLDER", requires = "subject")]
     out: PathBuf,
-    /// Make only the controls that a search has put into this folder
+    /// Run only the negative controls that a search has put into this folder
     #[arg(long, hide = true, value_name = "FOLDER", conflicts_with = "subject")]
     controls_in: Option<PathBuf>,
 }
@@ -292,7 +292,10 @@ fn try_clusters(
             let part = format!("control {}", control.workload);
             if control.observed == Observed::Missing {
                 let hint = control.hint().unwrap_or_default();
-                checklist.absent(&part, &format!("suites and searches need it to pass; {hint}"));
+                checklist.absent(
+                    &part,
+                    &format!("suites and searches need this negative control to pass; {hint}"),
+                );
             } else {
                 // No other part depends on a control.
                 let _ = checklist.check(&part, || judge(&control));

@@ -58,7 +58,7 @@ fn compare_replicas(trial: &Trial) -> Result<String, Failure> {
     }
     let check = trial
         .block_on(replicas::check(trial.system.as_ref(), &addresses))
-        .ok_or_else(|| Failure::new("no node tells its position and digest"))?;
+        .ok_or_else(|| Failure::new("no node reports its position and digest"))?;
     let hint = match check.verdict {
         Verdict::Valid => return Ok(check.summary),
         Verdict::Invalid if told.is_empty() => {
@@ -66,11 +66,11 @@ fn compare_replicas(trial: &Trial) -> Result<String, Failure> {
         }
         Verdict::Invalid => {
             "the replicas differ without any fault. That is a defect of the system, unless the \
-             digest covers something that each node has of its own, such as its name or a time"
+             digest covers something specific to each node, such as its name or a time"
         }
         _ => {
-            "the nodes do not reach one position without any fault. Either a replica does not catch \
-             up, or each node counts positions of its own"
+            "the nodes do not reach the same position, even without faults. Either a replica does \
+             not catch up, or each node counts positions differently"
         }
     };
     let errors = trial.logged_errors();
@@ -137,11 +137,12 @@ pub(super) fn shutdown(trial: &Trial) -> Result<String, Failure> {
     let failure = if status == KILLED {
         Failure::new(format!("{node} did not end within {SHUTDOWN_TIMEOUT:?} after SIGTERM")).hint(
             "the server ignores the signal or hangs in its shutdown, or a script has started it \
-                 without `exec` and keeps the signal from it",
+             without `exec` and does not forward the signal",
         )
     } else {
-        Failure::new(format!("{node} ended with status {status} after SIGTERM"))
-            .hint(format!("if that is its orderly shutdown: `shutdown = {status}` in [exits]"))
+        Failure::new(format!("{node} ended with status {status} after SIGTERM")).hint(format!(
+            "if that is its normal exit status, set `shutdown = {status}` in [exits]"
+        ))
     };
     if ![0, TERMINATED, trial.control.shutdown_status()].contains(&status) {
         return Err(trial.with_log(failure, node));
@@ -177,7 +178,8 @@ pub(super) fn check_own_faults(checklist: &mut Checklist, trial: &Trial) -> Resu
                         .run_command(&fault.name, nodes.next().expect("a cycle has no end"))
                 };
                 let output = trial.retry(CATCH_UP_TIMEOUT, give).map_err(|reason| {
-                    Failure::new(reason).hint("it must succeed for some node of a healthy cluster")
+                    Failure::new(reason)
+                        .hint("the command must succeed for some node of a healthy cluster")
                 })?;
                 return trial.await_all().map(|()| output);
             };
@@ -213,14 +215,15 @@ pub(super) fn list_agreement_rules(checklist: &mut Checklist, mut checks: Vec<Ch
         let lines = anomalies.iter().flat_map(|anomaly| anomaly.explanation.clone());
         let text = Vec::from_iter([summary].into_iter().chain(lines)).join("\n");
         // No other part depends on a rule.
-        let _ = checklist.check(&format!("logs.{}", name.replacen(' ', ".", 1)), || match verdict {
-            Verdict::Valid => Ok(text),
-            Verdict::Unknown => Err(Failure::new(text).hint(&reason.unwrap_or_default())),
-            Verdict::Invalid => Err(Failure::new(text).hint(
-                "if the nodes are right, the key needs a further group, such as `(?<key_shard>...)`, or the \
-                 pattern lacks a group `value`",
-            )),
-        });
+        let _ =
+            checklist.check(&format!("logs.{}", name.replacen(' ', ".", 1)), || match verdict {
+                Verdict::Valid => Ok(text),
+                Verdict::Unknown => Err(Failure::new(text).hint(&reason.unwrap_or_default())),
+                Verdict::Invalid => Err(Failure::new(text).hint(
+                    "if the nodes are correct, the key needs a further group, such as \
+                 `(?<key_shard>...)`, or the pattern lacks a group `value`",
+                )),
+            });
     }
 }
 

@@ -35,7 +35,7 @@ fn failure(check: &Check, session: &Session<'_>) -> Failure {
     let evidence = counterexample.or(check.anomalies.first().map(|first| &first.operations));
     let evidence = evidence.into_iter().flatten().take(TAIL_LINES).map(terminal::operation_line);
     Failure::new(terminal::check_text(&check, Colour::Never))
-        .quote("operations that show it", &evidence.collect::<Vec<_>>().join("\n"))
+        .quote("operations that show the problem", &evidence.collect::<Vec<_>>().join("\n"))
         .quote("the last results", &session.last_results().join("\n"))
         .hint(format!(
             "if these are the system's answers, it fails this workload without any fault. If the \

@@ -87,7 +87,7 @@ fn snapshot(trial: &Trial) -> Result<String, Failure> {
         })
     });
     taken.map(|_| format!("{node} took a snapshot")).map_err(|reason| {
-        Failure::new(reason).hint("the command must let `target` take a snapshot, and exit with 0")
+        Failure::new(reason).hint("the command must make `target` take a snapshot, and exit with 0")
     })
 }
 
@@ -138,7 +138,7 @@ fn change_members(checklist: &mut Checklist, trial: &Trial) -> Result<(), Halted
     }
     checklist.check("operators.remove", || {
         let is_done = |role: Option<MemberRole>| role.is_none();
-        change(trial, node, "is no member", is_done, |_| MemberChange::Remove { node })
+        change(trial, node, "is not a member", is_done, |_| MemberChange::Remove { node })
     })?;
     checklist.check("operators.add", || {
         trial.platform.process().kill(node).map_err(Failure::new)?;
@@ -151,8 +151,8 @@ fn change_members(checklist: &mut Checklist, trial: &Trial) -> Result<(), Halted
         let joined = restore(trial, node).and_then(|_| trial.await_service(node));
         joined.map(|()| format!("{node} joined without its data, and votes")).map_err(|failure| {
             trial.with_log(failure, node).hint(
-                "a node without data starts by `node.join`, or with `joins` set. \
-                 `operators.add-before-start` adds it first",
+                "a node without data is started with `node.join`, or with `joins` set. Set \
+                 `operators.add-before-start` if it must be added before it starts",
             )
         })
     })
@@ -188,9 +188,10 @@ fn change(
             return Err(format!("{node} is still listed as changing"));
         }
         give(trial, AdminAction::ChangeMembers(command(role)))?;
-        Err(format!("the command succeeded, but the members do not show that {node} {goal}"))
+        Err(format!("the command succeeded, but the member list does not show that {node} {goal}"))
     });
     changed.map_err(|reason| {
-        Failure::new(reason).hint("the command acts on `target`; `operators.members` must show it")
+        Failure::new(reason)
+            .hint("the command acts on `target`; `operators.members` must show the change")
     })
 }

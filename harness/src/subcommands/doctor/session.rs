@@ -336,7 +336,10 @@ impl<'a> Session<'a> {
             format!("a valid history of {} on {}", words::list(&functions(true)), self.node);
         match functions(false).as_slice() {
             [] => valid,
-            optional => format!("{valid}; optional and without success: {}", words::list(optional)),
+            optional => format!(
+                "{valid}; optional operations that never succeeded: {}",
+                words::list(optional)
+            ),
         }
     }
 

@@ -24,10 +24,11 @@ const REPETITIONS: usize = 20;
 /// Slow commands get fewer repetitions: those that fit into this time, but at least this number.
 const REPEATING: Duration = Duration::from_secs(20);
 const REPETITIONS_MIN: usize = 3;
-const CONTROL_HINT: &str = "check the addresses and ports that the commands use. A check must exit with \
-    another status than 0 if it cannot reach the system, or a driver must say \
-    `sometimes(succeeded, \"a request succeeds\")`. If a server is taken for the load, \
-    `describe` says how to overrule that";
+const CONTROL_HINT: &str = "check the addresses and ports that the commands use. A check must \
+                            exit with a non-zero status if it cannot reach the system, or a \
+                            driver must say `sometimes(succeeded, \"a request succeeds\")`. If a \
+                            server is mistaken for the load generator, `describe` says how to \
+                            override that";
 
 /// The effects of one command.
 struct Execution {
@@ -254,7 +255,7 @@ pub(super) fn control(trial: &Trial) -> Result<Observed, String> {
         commands.iter().map(name).any(is_check) || executor.assertions()?.iter().next().is_some();
     Ok(match complaint.filter(|_| !has_checks) {
         Some(command) => Observed::OfTemplate {
-            sentence: format!("{command} reaches the servers, but exits with 0 without them, so only crashes and health checks are known to count"),
+            sentence: format!("{command} reaches the servers, but exits with 0 without them, so only crashes and health checks are known to be detected"),
             idle,
         },
         None => Observed::Unnoticed {

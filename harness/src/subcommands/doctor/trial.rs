@@ -278,15 +278,16 @@ impl Trial {
                 if let Err(reason) =
                     self.block_on(self.system.initialize(&self.cluster.addresses()))
                 {
-                    let hint = "it is repeated until it exits with 0, within `node.start-timeout`";
+                    let hint =
+                        "the command is retried until it exits with 0, within `node.start-timeout`";
                     return (Stage::Init, self.with_log(Failure::new(reason), first).hint(hint));
                 }
                 let failed = self.open_clients().and_then(|()| self.ask_statuses());
                 failed.err().unwrap_or_else(|| {
                     let failure = Failure::new(format!("not ready after {limit:?}: {detail}"));
                     if self.control.leader().is_some() {
-                        let hint = "every node answers by now, and one leads. A slow start needs a \
-                            longer `node.start-timeout`";
+                        let hint = "every node answers now, and there is a leader. A slow start \
+                                    needs a longer `node.start-timeout`";
                         return (Stage::Start, self.with_log(failure, first).hint(hint));
                     }
                     let hint = "the status of one node must have \"leads\":true, or that of all in a \
@@ -313,8 +314,7 @@ impl Trial {
                 (Stage::Status, self.with_log(Failure::new(reason), node).hint(NOT_READY_HINT))
             }
             None => {
-                let hint =
-                    "a node that serves has a status such as {\"type\":\"ok\",\"leads\":false}";
+                let hint = "a ready node answers `status` with a line such as {\"type\":\"ok\",\"leads\":false}";
                 (Stage::Status, self.with_log(Failure::new(reason), node).hint(hint))
             }
         })

@@ -199,7 +199,7 @@ fn text(table: &Table) -> String {
             text += &format!("  a run without a result: {failure}\n");
         }
     }
-    text + "median (least to most) of the runs with a result; lost writes are their sum\n"
+    text + "median (minimum to maximum) of the runs with a result; lost writes are their sum\n"
 }
 
 #[cfg(test)]

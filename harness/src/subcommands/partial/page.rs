@@ -18,9 +18,9 @@ pub(super) fn render(table: &Table) -> String {
                 p.run { "Breakwater" }
                 h1 { "Partial partitions" }
                 p.summary {
-                    "Nodes that reach each other only in part, with the leader on the wrong side. \
-                    Median of the runs with a result, with the least and the most; lost writes are \
-                    their sum."
+                    "Each scenario cuts only some links, and puts the leader on the disadvantaged \
+                     side. Median of the runs with a result, with the minimum and maximum; lost \
+                     writes are their sum."
                 }
             }
             @for scenario in SCENARIOS.into_iter().filter(|&name| cells(name).next().is_some()) {

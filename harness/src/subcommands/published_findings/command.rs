@@ -37,7 +37,7 @@ pub(crate) struct FindingsSpec {
     /// Seed from which all others are derived [default: random]
     #[arg(long)]
     pub(crate) seed: Option<u64>,
-    /// The world of the runs; in a sealed one the same seed gives the same findings
+    /// Real or simulated runs; in simulation the same seed gives the same findings
     #[arg(long, value_enum, default_value = "real")]
     pub(crate) world: World,
     /// Folder for results
@@ -103,7 +103,7 @@ fn rows_on(subject: &Subject, all: Vec<Row>, only: &[String]) -> Result<Vec<Row>
         ([], Some(like)) => vec![like.to_owned()],
         ([], None) => {
             return Err(BadUsage(format!(
-                "no row is about a system with the name or the protocol of {}\n\
+                "no known anomaly concerns a system with the name or the protocol of {}\n\
                  hint: --only NAME chooses rows of `{} known-anomalies --list`",
                 subject.name(),
                 program::command()

@@ -156,7 +156,7 @@ fn finding(record: &FindingsRecord, row: &RowRecord) -> Markup {
                 @if let Some(shown) = &row.shown { (explained(row, shown)) }
             }
             @if let Some(control) = control { (beside(control)) }
-            @else { p.note { "Its control, " (row.row.control) ", was not requested." } }
+            @else { p.note { "Its control run, " (row.row.control) ", was not requested." } }
         }
     }
 }
@@ -176,7 +176,7 @@ fn explained(row: &RowRecord, shown: &Violation) -> Markup {
 fn beside(control: &RowRecord) -> Markup {
     html! {
         p {
-            strong { "Beside it, " (control.row.name) ": " }
+            strong { "For comparison, " (control.row.name) ": " }
             (control.row.what) " " (times(control))
         }
         p.command { code { (control.command) } }
@@ -221,7 +221,7 @@ mod tests {
         for part in [
             format!("id=\"{name}\""),
             format!("href=\"{source}\""),
-            format!("Beside it, {control}: "),
+            format!("For comparison, {control}: "),
             "A added &lt;1&gt;.".to_owned(),
             "found 7 lost-element".to_owned(),
             "harness --system &lt;x&gt;".to_owned(),

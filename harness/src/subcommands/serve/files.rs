@@ -25,7 +25,7 @@ pub(super) enum NotServed {
     #[error("the file has more than {} MiB; open it locally", SIZE_MAX >> 20)]
     TooLarge,
     /// The file cannot be read.
-    #[error("read it: {0}")]
+    #[error("cannot read the file: {0}")]
     Read(#[from] io::Error),
 }
 

@@ -110,7 +110,7 @@ fn read(root: &Path, folder: &Path) -> Option<Listed> {
 impl Listed {
     /// The outcome in a word: `valid`, `invalid`, ...
     pub(super) fn word(&self) -> &'static str {
-        self.ended.as_ref().map_or("not judged", |ended| {
+        self.ended.as_ref().map_or("not checked", |ended| {
             report::exit_code::Exit::from_code(ended.exit_code).word()
         })
     }

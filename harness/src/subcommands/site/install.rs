@@ -33,7 +33,7 @@ pub(super) fn check_site(folder: &Path, results: &Path) -> Result<(), BadUsage> 
         return Ok(());
     }
     Err(BadUsage(format!(
-        "{} holds other files than an earlier site\nhint: --out needs a new or empty folder",
+        "{} contains files that are not from an earlier site\nhint: --out needs a new or empty folder",
         folder.display()
     )))
 }
@@ -72,7 +72,7 @@ pub(super) fn install(draft: &Path, site: &Path) -> anyhow::Result<()> {
     if let Some(file) = new.iter().find(is_taken) {
         let path = site.join(file);
         let reason = format!(
-            "the site needs {}, where you have a file or a link\nhint: move it",
+            "the site needs {}, but a file or link of yours is at that path\nhint: move it away",
             path.display()
         );
         return Err(BadUsage(reason).into());
@@ -123,7 +123,8 @@ fn exported(site: &Path) -> anyhow::Result<Files> {
     if !marker.exists() {
         return Ok(Files::new());
     }
-    let text = fs::read_to_string(&marker).with_context(|| format!("read {}", marker.display()))?;
+    let text =
+        fs::read_to_string(&marker).with_context(|| format!("cannot read {}", marker.display()))?;
     let listed: Files =
         text.lines().skip(1).filter(|line| is_below(line)).map(Into::into).collect();
     if listed.is_empty() { exported_without_list(site) } else { Ok(listed) }
@@ -192,7 +193,7 @@ mod tests {
         );
         assert!(!site.path().join("hunt/2").exists());
         assert!(
-            export(site.path(), &["CNAME"]).unwrap_err().to_string().contains("CNAME, where you")
+            export(site.path(), &["CNAME"]).unwrap_err().to_string().contains("CNAME, but a file")
         );
     }
 

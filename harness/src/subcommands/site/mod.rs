@@ -37,7 +37,7 @@ pub(crate) struct SiteArgs {
     /// Folder for the site; an earlier site in it is replaced
     #[arg(long, default_value = "site", value_name = "FOLDER")]
     out: PathBuf,
-    /// Size limit; repetitions are left out first, then the oldest failed runs
+    /// Size limit of the site; repetitions are left out first, then the oldest failed runs
     #[arg(long, default_value = "450MiB", value_parser = bytes, value_name = "SIZE")]
     max_size: usize,
 }

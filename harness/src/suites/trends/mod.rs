@@ -49,15 +49,15 @@ pub(super) fn render<'a>(suite: &str, nights: impl Iterator<Item = Named<'a>>) -
     let title = format!("Trends of suite {suite}");
     let body = html! {
         header.hero {
-            p.run { a href="index.html" { "All nights" } }
+            p.run { a href="index.html" { "All suite runs" } }
             h1 { (title) }
             p.summary {
                 (words::counted(cases.len() as u64, "case")) " in " (words::counted(nights.len() as u64, "night")) ". "
-                "A dot is the median of a night's samples, its bar covers their middle half, and ✕ marks a regression."
+                "A dot is the median of the samples of one suite run, its bar covers their middle half, and ✕ marks a regression."
             }
         }
         section.trends {
-            @if cases.is_empty() { p { "No night has figures yet. Earlier releases did not keep them." } }
+            @if cases.is_empty() { p { "No suite run has metrics yet. Earlier releases did not keep them." } }
             @for (position, case) in cases.iter().enumerate() { (case.render(position < OPEN_CASES)) }
         }
     };
@@ -118,7 +118,7 @@ impl<'a> Case<'a> {
                     }
                 }
                 @if left_out > 0 {
-                    p.note { "record.json has " (words::counted(left_out as u64, "further figure")) "." }
+                    p.note { "record.json has " (words::counted(left_out as u64, "further metric")) "." }
                 }
             }
         }

@@ -48,8 +48,8 @@ impl Commands {
             let first =
                 self.adapter.service_named(&container).and_then(|service| service.nodes().next());
             let node = first.or_else(|| NodeId::try_from(container.clone()).ok());
-            let node =
-                node.ok_or_else(|| format!("{field}: {container:?} is no service and no node"))?;
+            let node = node
+                .ok_or_else(|| format!("{field}: {container:?} is neither a service nor a node"))?;
             let argv = scope.command(field, words).map_err(|mistake| mistake.to_string())?;
             return self.run_in(node, field, argv, timeout).await;
         }
@@ -121,7 +121,7 @@ impl Commands {
     ) -> Result<String, String> {
         let nodes = self.nodes.lock().clone();
         let found = nodes.iter().find(|(_, known)| **known == address);
-        let (&node, _) = found.ok_or_else(|| format!("{field}: {address} is no node"))?;
+        let (&node, _) = found.ok_or_else(|| format!("{field}: {address} is not a node"))?;
         self.run(self.scope(&nodes).at(node, address), field, command, timeout).await
     }
 }

@@ -368,7 +368,7 @@ impl NodeFile {
         }
         if Container::is_of_kernel(&inside) {
             let path = inside.display();
-            return Err(io::Error::other(format!("node.files: {path} is no path of the image")));
+            return Err(io::Error::other(format!("node.files: {path} is not a path in the image")));
         }
         let path = std::path::absolute(texts.join(stage.container.files.len().to_string()))?;
         let mut added = AddedFile::new(&stage.image, inside, path.clone());

@@ -114,8 +114,8 @@ impl CommandOperators {
             }
             if Instant::now() >= deadline {
                 return Err(format!(
-                    "operators.transfer succeeded, but no other node than {old} leads after \
-                     {timeout:?}"
+                    "operators.transfer succeeded, but no node other than {old} is the leader \
+                     after {timeout:?}"
                 ));
             }
             tokio::time::sleep(POLL).await;

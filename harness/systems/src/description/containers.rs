@@ -171,8 +171,8 @@ impl Adapter {
         let image = self.confined_root(service)?;
         substitute_user(&service.section, &image).is_none().then(|| {
             format!(
-                "its container has no other user than root, because the harness does not run as root. \
-                 If the entry point changes its user, name that one in `{}.user`",
+                "its container has no user other than root, because the harness does not run as \
+                 root. If the entry point changes its user, name that user in `{}.user`",
                 service.field
             )
         })

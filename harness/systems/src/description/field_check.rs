@@ -72,7 +72,11 @@ fn nodes(adapter: &Adapter) -> Result<(), Mistake> {
     let has_start =
         !adapter.node.start.is_empty() || adapter.node.image.is_some() || adapter.has_services();
     match &adapter.external {
-        None => require(has_start, "node", "`start` of [node] is missing: the program of a node")?,
+        None => require(
+            has_start,
+            "node",
+            "`start` of [node] is missing; it is the command that starts a node",
+        )?,
         Some(external) => {
             require(!external.addresses.is_empty(), "external.addresses", "it names no node")?;
             require(!has_start, "external", "a file has either [node] or [external], not both")?;
@@ -94,13 +98,13 @@ fn client(adapter: &Adapter) -> Result<(), Mistake> {
         require(
             client.tls.is_none() && login.iter().all(|given| given.is_none()),
             "client",
-            "user, password, database and tls of [client] belong to `protocol`; a client program \
-             has its own",
+            "user, password, database and tls of [client] apply only with `protocol`; a client \
+             program handles them itself",
         )?;
         return require(
             !adapter.workloads.is_empty() || !adapter.own_workloads.is_empty(),
             "workloads",
-            "`workloads` is missing: those that the client program understands",
+            "`workloads` is missing; list the workloads that the client program supports",
         );
     };
     let reason = "client.run and client.protocol exclude each other";
@@ -108,7 +112,7 @@ fn client(adapter: &Adapter) -> Result<(), Mistake> {
     require(
         !client.concurrent,
         "client.concurrent",
-        "it describes a client program, not a protocol",
+        "it applies only to a client program, not to a built-in protocol",
     )?;
     match protocol::protocol(name) {
         Some(_) => Ok(()),
@@ -131,12 +135,16 @@ fn settings(adapter: &Adapter) -> Result<(), Mistake> {
         let setting = setting.get_ref();
         let field = format!("settings.{name}");
         let is_name = !name.is_empty() && !name.contains([',', '=', ' ']);
-        require(is_name, &field, "a name has no comma, space or `=`")?;
+        require(is_name, &field, "a name cannot contain a comma, a space or `=`")?;
         let values: Vec<&str> = setting.values.iter().map(|value| value.text.as_str()).collect();
         let reason = "the list is empty; its first value is the default";
         require(!values.is_empty(), &format!("{field}.values"), reason)?;
         let has_comma = values.iter().any(|value| value.contains(','));
-        require(!has_comma, &format!("{field}.values"), "a comma would separate two settings")?;
+        require(
+            !has_comma,
+            &format!("{field}.values"),
+            "a value cannot contain a comma, because commas separate settings",
+        )?;
         if let Some(drawn) = setting.hunt.iter().find(|drawn| !values.contains(&drawn.as_str())) {
             return Err(unknown(format!("{field}.hunt"), drawn, values));
         }
@@ -153,7 +161,11 @@ fn operators(adapter: &Adapter) -> Result<(), Mistake> {
         let reason = "it needs `protocol` of [client]";
         require(adapter.client.protocol.is_some(), "operators.protocol", reason)?;
         let has_commands = operators.commands().iter().any(|(_, command)| !command.is_empty());
-        return require(!has_commands, "operators.protocol", "it excludes commands of the file");
+        return require(
+            !has_commands,
+            "operators.protocol",
+            "it cannot be combined with commands in the file",
+        );
     }
     let needs = [
         ("add", "remove"),

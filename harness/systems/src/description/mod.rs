@@ -181,7 +181,7 @@ pub struct FaultCommand {
 #[derive(Debug, thiserror::Error)]
 pub enum AdapterError {
     /// The file cannot be read.
-    #[error("read the adapter {path}: {source}")]
+    #[error("cannot read the adapter {path}: {source}")]
     Read {
         /// Path of the file.
         path: String,
@@ -275,7 +275,8 @@ impl Adapter {
         let stem = Path::new(origin).file_stem().unwrap_or_default().to_string_lossy();
         self.facts.name = leak(self.name.as_deref().unwrap_or(&stem));
         let install = self.version.install.as_deref();
-        self.facts.install = leak(install.unwrap_or("install it, or mend `command` of [version]"));
+        self.facts.install =
+            leak(install.unwrap_or("install it, or correct `command` of [version]"));
         self.facts.least_version = leak(&self.version.least);
         for (name, section) in &self.own_workloads {
             self.facts.workloads.push(OwnWorkload::new(name, section, &self.here)?);
@@ -523,7 +524,7 @@ impl Adapter {
 
     /// The reason why the system does not run in a sealed world.
     pub fn sealed_refusal(&self) -> Option<&str> {
-        let external = self.external.as_ref().map(|_| "its nodes run outside of the world");
+        let external = self.external.as_ref().map(|_| "its nodes run outside the simulation");
         external.or(self.node.sealed.as_deref())
     }
 

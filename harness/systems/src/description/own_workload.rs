@@ -71,7 +71,10 @@ impl OwnWorkload {
         let field = format!("workload.{name}");
         let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_".contains(letter);
         if !name.starts_with(char::is_alphanumeric) || !name.chars().all(is_plain) {
-            return Err(Mistake::new(field, "a name has letters, digits, `-` and `_`"));
+            return Err(Mistake::new(
+                field,
+                "a name may contain only letters, digits, `-` and `_`",
+            ));
         }
         if registry::workload(name).is_some() {
             return Err(Mistake::new(field, "a built-in workload has this name; choose another"));
@@ -136,7 +139,7 @@ fn expectation(section: &WorkloadSection, here: &Path) -> Result<Expectation, St
         return Err(format!("there is no file {}", path.display()));
     }
     if property.is_some_and(|property| property != "linearizable") {
-        return Err("a model in a file has the property linearizable only".to_owned());
+        return Err("a model in a file supports only the property linearizable".to_owned());
     }
     Ok(Expectation { model: leak(&path.display().to_string()), property: "linearizable" })
 }
@@ -158,7 +161,7 @@ fn argument(value: &serde_json::Value) -> Result<Argument, String> {
         Some(("recent", Json::Bool(true))) => Ok(Argument::Recent),
         Some(("range", bounds)) => match <[i64; 2]>::deserialize(bounds) {
             Ok([least, most]) if least <= most => Ok(Argument::Range(least..=most)),
-            _ => Err("expected the least and the greatest integer, such as [1, 5]".to_owned()),
+            _ => Err("expected the minimum and maximum integer, such as [1, 5]".to_owned()),
         },
         Some(("one-of", Json::Array(values))) if !values.is_empty() => {
             values.iter().map(constant).collect::<Result<_, _>>().map(Argument::OneOf)

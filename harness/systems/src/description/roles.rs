@@ -9,7 +9,7 @@ use crate::service::Exposure;
 
 fn sentence(name: &str, role: &str, field: &str) -> String {
     let key = if name.contains('.') { format!("{name:?}") } else { name.to_owned() };
-    format!("{name} {role}; to overrule: `service.{key}.{field}`")
+    format!("{name} {role}; to override: `service.{key}.{field}`")
 }
 
 impl Adapter {
@@ -93,7 +93,7 @@ impl Adapter {
             self.declared_services().iter().filter(|service| !service.is_of_node_section());
         let mut sentences = Vec::from_iter(services.flat_map(|service| self.role(service)));
         if self.setup_timeout().is_some() {
-            sentences.push("the load waits until a program reports `antithesis_setup`; to overrule: `tests.reports-setup = false`".to_owned());
+            sentences.push("the load waits until a program reports `antithesis_setup`; to override: `tests.reports-setup = false`".to_owned());
         }
         sentences
     }

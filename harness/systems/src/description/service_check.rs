@@ -44,8 +44,7 @@ pub(super) fn check(adapter: &Adapter) -> Result<(), Mistake> {
         && files.is_empty()
         && mounts.is_empty()
         && ready.is_none();
-    let reason =
-        "beside services it has only `sealed`, `assertions`, `keeps-data` and `start-timeout`";
+    let reason = "in a file with services, it may contain only `sealed`, `assertions`, `keeps-data` and `start-timeout`";
     require(is_unused, "node", reason)?;
     clients(adapter)?;
     order(adapter)
@@ -160,7 +159,7 @@ fn mount(adapter: &Adapter, mount: &Mount) -> Result<(), String> {
     let is_special = source.metadata().is_ok_and(|found| !found.is_file() && !found.is_dir());
     if is_special || is_of_machine(&source) || is_of_machine(&resolved) {
         return Err(format!(
-            "{} is a socket, a device or another part of the machine, which no container gets",
+            "{} is a socket, a device or another part of the machine, which cannot be mounted in a container",
             source.display()
         ));
     }
@@ -170,7 +169,11 @@ fn mount(adapter: &Adapter, mount: &Mount) -> Result<(), String> {
 fn place_among_others(adapter: &Adapter, service: &Declared) -> Result<(), Mistake> {
     let Declared { name, field, section, numbers } = service;
     let has_start = !section.start.is_empty() || section.image.is_some();
-    require(has_start, field, "`start` or `image` is missing: the program of its nodes")?;
+    require(
+        has_start,
+        field,
+        "`start` or `image` is missing; one of them must say how to start its nodes",
+    )?;
     let is_name = |name: &String| {
         let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
         (1..=NAME_MAX).contains(&name.len()) && name.chars().all(is_plain)
@@ -185,7 +188,7 @@ fn place_among_others(adapter: &Adapter, service: &Declared) -> Result<(), Mista
     require(
         all_names.all(is_name),
         field,
-        &format!("a name has up to {NAME_MAX} letters, digits, `-`, `_` and `.`"),
+        &format!("a name may have up to {NAME_MAX} letters, digits, `-`, `_` and `.`"),
     )?;
     let is_host = |entry: &String| {
         entry.split_once('=').is_some_and(|(name, address)| {
@@ -205,13 +208,13 @@ fn place_among_others(adapter: &Adapter, service: &Declared) -> Result<(), Mista
         "expected absolute paths in the container",
     )?;
     let has_all = section.addresses.is_empty() || section.addresses.len() == numbers.len();
-    require(has_all, &format!("{field}.addresses"), "expected one for each node")?;
+    require(has_all, &format!("{field}.addresses"), "expected one value for each node")?;
     let is_global =
         section.sealed.is_some() || section.assertions.is_some() || section.keeps_data.is_some();
     require(
         !is_global,
         field,
-        "`sealed`, `assertions` and `keeps-data` belong into [node], for all services",
+        "`sealed`, `assertions` and `keeps-data` belong in [node], where they apply to all services",
     )?;
     let words = || Exposure::ALL.into_iter().map(|(word, _)| word).chain(["all"]);
     if let Some(word) = section.spare.iter().find(|given| words().all(|word| word != *given)) {

@@ -109,7 +109,7 @@ impl Adapter {
             let count = section.nodes.unwrap_or(1);
             if count == 0 || count > NODES_MAX + 1 - next {
                 let reason = format!(
-                    "a service has one node at least, and all together {NODES_MAX} at most"
+                    "each service needs at least one node, and all services together may have at most {NODES_MAX}"
                 );
                 return Err(Mistake::new(format!("{field}.nodes"), reason));
             }
@@ -142,7 +142,7 @@ impl Adapter {
     pub(crate) fn service_of(&self, node: NodeId) -> std::io::Result<&Declared> {
         let found =
             self.declared_services().iter().find(|service| service.numbers.contains(&node.0));
-        found.ok_or_else(|| std::io::Error::other(format!("the description has no node {node}")))
+        found.ok_or_else(|| std::io::Error::other(format!("the adapter file has no node {node}")))
     }
 
     /// The number of nodes that clients talk to, in a run with so many.

@@ -76,7 +76,7 @@ pub(super) fn check(adapter: &Adapter) -> Result<Named, Mistake> {
         let field = format!("variables.{name}");
         let is_of_services = adapter.has_services() && OF_SERVICES.contains(&name);
         if taken.get(name).is_some() || is_of_services || OF_SECTIONS.contains(&name) {
-            return Err(Mistake::new(field, "the harness defines a variable of this name"));
+            return Err(Mistake::new(field, "the harness already defines a variable of this name"));
         }
         checker.expression(&machine, &field, Some(expression))?;
         machine.evaluate(&field, expression)?;
@@ -269,7 +269,10 @@ impl Checker {
         for (name, value) in variables {
             let field = format!("{field}.{name}");
             if name.is_empty() || name.starts_with('-') || name.contains(['=', '\0']) {
-                return Err(Mistake::new(field, "this is no name of an environment variable"));
+                return Err(Mistake::new(
+                    field,
+                    "this is not a valid name for an environment variable",
+                ));
             }
             if !value.is_literal {
                 self.word(scope, &field, &value.text)?;

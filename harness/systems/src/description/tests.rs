@@ -298,7 +298,7 @@ fn variables_are_defined_in_order_and_their_mistakes_are_named() {
     assert_eq!(trial.start(&*trial.system(""), false)[1], r#"{"z":null,"b":"<"}"#);
     refused(&with("a = 'z'\nz = '1'"), &["variables.a", "only the variables above it"]);
     refused(&with("a = 'ip'"), &["variables.a", "unknown variable `ip`"]);
-    refused(&with("a = '1'\ndata = '1'"), &["variables.data", "the harness defines"]);
+    refused(&with("a = '1'\ndata = '1'"), &["variables.data", "the harness already defines"]);
 }
 
 #[test]

@@ -86,7 +86,7 @@ impl Member {
         let listed = self.list(nodes).await?;
         let id = |node| match listed.get(&node) {
             Some(member) => Ok(MemberId { id: member.id }),
-            None => Err(Failure::Refused("the node is no member")),
+            None => Err(Failure::Refused("the node is not a member")),
         };
         let mut cluster = ClusterClient::new(self.channel.clone());
         match change {
@@ -96,7 +96,9 @@ impl Member {
                 let peer_urls = vec![peer_url(address)];
                 cluster.member_add(MemberAddRequest { peer_urls, is_learner: true }).await?
             }
-            MemberChange::Demote { .. } => return Err(Failure::Refused("etcd demotes no members")),
+            MemberChange::Demote { .. } => {
+                return Err(Failure::Refused("etcd cannot demote members"));
+            }
         };
         Ok(())
     }

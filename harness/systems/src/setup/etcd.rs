@@ -8,5 +8,5 @@ parameters! {
     #[per_node] COMPACTION_BATCH, "compaction-batch", "revisions that a compaction deletes at once; 0: the default", [0], [1, 10];
     AUTO_COMPACTION, "auto-compaction", "seconds of history that are kept; 0: all", [0], [2];
     LEASE_CHECKPOINTS, "lease-checkpoints", "does the log record the remaining time of leases? (0 or 1)", [0], [1];
-    FILLER, "filler-mib", "MiB that a client writes first; a file of the log holds 61", [0], [];
+    FILLER, "filler-mib", "MiB of data to write before the test; one WAL file holds 61", [0], [];
 }

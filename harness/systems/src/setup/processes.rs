@@ -10,12 +10,12 @@ parameters! {
     pub,
     ADDED_GROUPS, "added-groups", "groups that are added while clients write", [0], [1, 4];
     MOVED, "moved", "do all nodes start at new addresses, after a change of members? (0 or 1)", [0], [1];
-    VISITORS, "visitors", "clients a second that write once in a session of their own and vanish", [0], [5, 40];
-    VALUE_BYTES, "value-bytes", "bytes of what they write", [100], [10_000, 200_000];
+    VISITORS, "visitors", "short-lived clients per second, each of which writes once in a new session", [0], [5, 40];
+    VALUE_BYTES, "value-bytes", "bytes that each short-lived client writes", [100], [10_000, 200_000];
     KEPT_LOCKS, "kept-locks", "locks whose holders know one node only", [0], [3];
-    IDLE, "idle-connections", "connections to each node whose clients say one byte and no more", [0], [100];
+    IDLE, "idle-connections", "connections to each node whose clients send one byte and then stall", [0], [100];
     SILENT, "silent-readers", "clients of each node that never read their replies", [0], [2];
-    MEMORY, "memory", "MiB of memory that a node may use; 0: any", [0], [700];
+    MEMORY, "memory", "MiB of memory that a node may use; 0: no limit", [0], [700];
     CONNECTIONS, "connections", "connections that a node allows", [4_096], [80];
     REQUESTS, "requests", "requests that a node works on at once", [4_096], [128];
     #[per_node] SESSIONS, "sessions", "sessions that are remembered", [10_000], [60, 200];

@@ -38,7 +38,7 @@ pub(super) fn half_seen(
     let sum = read.sum();
     let excess = sum - total;
     let mut words =
-        vec![format!("A shows {sum} in all. It must be {total}: transfers conserve it.")];
+        vec![format!("A shows {sum} in total. It must be {total}: transfers conserve it.")];
     let mut involved = vec![read.position];
     let (certain, optional) = between(operations, bank, read, anchor);
     let found = certain
@@ -75,7 +75,10 @@ pub(super) fn half_seen(
                 );
             }
             if operations[transfer.position].outcome == Outcome::Info {
-                words.push("B may have happened or not, but not one half of it.".to_owned());
+                words.push(
+                    "B may or may not have happened, but it cannot have happened halfway."
+                        .to_owned(),
+                );
             }
             return (involved, words);
         }
@@ -91,7 +94,7 @@ pub(super) fn half_seen(
         None if excess < 0 => {
             let nearby = optional.len() as u64;
             words.push(format!(
-                "{} is missing, and no single one of the {} beside it moved that much.",
+                "{} is missing, and no single one of the {} concurrent with A moved that much.",
                 -excess,
                 counted(nearby, "transfer")
             ));
@@ -99,7 +102,7 @@ pub(super) fn half_seen(
         None => {
             let nearby = optional.len() as u64;
             words.push(format!(
-                "{excess} is too much, and no single one of the {} beside it moved that much.",
+                "{excess} is too much, and no single one of the {} concurrent with A moved that much.",
                 counted(nearby, "transfer")
             ));
         }

@@ -61,7 +61,7 @@ fn a_half_seen_transfer_is_named() {
           A: read -> {"0":12,"1":6,"2":9}
           B: transfer {"amount":3,"from":0,"to":1}
           C: read -> {"0":10,"1":10,"2":10}
-          A shows 27 in all. It must be 30: transfers conserve it.
+          A shows 27 in total. It must be 30: transfers conserve it.
           B moved 3 from account 0 to account 1. A saw it leave account 0, but not arrive in account 1: half of B.
           Compared with C, an earlier read that was right, every other transfer is seen whole or not at all.
     "#]]

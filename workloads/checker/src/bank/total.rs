@@ -94,8 +94,8 @@ fn check(
             Ok(true) => {}
             Ok(false) => {
                 unknown_start.get_or_insert_with(|| {
-                    "no read shows the balances before the first transfer\nhint: --initial with a \
-                    map of accounts to balances"
+                    "no read shows the balances before the first transfer\n\
+                     hint: pass --initial with a map of accounts to balances"
                         .to_owned()
                 });
             }
@@ -118,7 +118,9 @@ fn check(
     let summary = format!("{} with {which}", counted(reads, "read"));
     let lack = match reads {
         0 => "no read succeeded",
-        _ => "a single read has no total to be compared with\nhint: --total",
+        _ => {
+            "a single read has no total to be compared with\nhint: give the expected total with --total"
+        }
     };
     let valid = Basis::new(compared, summary, lack).without_unread_keys(operations);
     let mut check = findings.check(demands.name, spent.or(unknown_start), valid, measurements);

@@ -25,7 +25,7 @@ pub(super) fn verify_claim(
     for &index in &claim.operations {
         match history.get(index) {
             Some(operation) => few.push(operation),
-            None => return Outcome::Refuted(format!("event {index} invokes nothing")),
+            None => return Outcome::Refuted(format!("event {index} is not an invocation")),
         }
     }
     let shown = match (model, claim.kind.as_str()) {
@@ -52,7 +52,9 @@ pub(super) fn verify_claim(
     };
     match shown {
         Some(true) => Outcome::Confirmed,
-        Some(false) => Outcome::Unproved("the operations do not show it by themselves".to_owned()),
+        Some(false) => {
+            Outcome::Unproved("the listed operations alone do not show the anomaly".to_owned())
+        }
         None => Outcome::Unproved(format!("there is no rule for {} of {model}", claim.kind)),
     }
 }
@@ -66,7 +68,9 @@ fn not_sequential(model: &str, key: &Option<Value>, history: &History<'_>) -> Ou
     match all_explained(&all, &start, Kept::Process) {
         Some(false) => Outcome::Confirmed,
         Some(true) => Outcome::Refuted("an order explains the operations".to_owned()),
-        None => Outcome::Unproved("all orders are tried on short histories only".to_owned()),
+        None => {
+            Outcome::Unproved("the verifier tries all orders only on short histories".to_owned())
+        }
     }
 }
 

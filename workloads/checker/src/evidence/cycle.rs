@@ -25,11 +25,13 @@ pub(super) fn verify_cycle(
     history: &History<'_>,
 ) -> Outcome {
     let edges = &cycle.edges;
-    let Some(last) = edges.last() else { return Outcome::Refuted("it has no edges".to_owned()) };
+    let Some(last) = edges.last() else {
+        return Outcome::Refuted("the cycle has no edges".to_owned());
+    };
     let mut before = last.to;
     for edge in edges {
         if edge.from != before {
-            return Outcome::Refuted(format!("it is not closed at event {}", edge.from));
+            return Outcome::Refuted(format!("the cycle is not closed at event {}", edge.from));
         }
         before = edge.to;
     }
@@ -76,7 +78,7 @@ fn is_forbidden(edges: &[CycleEdge], property: &str) -> Option<bool> {
 
 fn verify_edge(edge: &CycleEdge, model: &str, property: &str, history: &History<'_>) -> Outcome {
     let (Some(from), Some(to)) = (history.get(edge.from), history.get(edge.to)) else {
-        return Outcome::Refuted("it joins events that invoke nothing".to_owned());
+        return Outcome::Refuted("it joins events that are not invocations".to_owned());
     };
     if from.outcome == Ended::Fail || to.outcome == Ended::Fail {
         return Outcome::Refuted("a failed operation had no effect".to_owned());
@@ -88,11 +90,11 @@ fn verify_edge(edge: &CycleEdge, model: &str, property: &str, history: &History<
         ("realtime", _) => holds(
             from.outcome == Ended::Ok
                 && from.complete_index.is_some_and(|end| end < to.invoke_index),
-            "the first was not over when the second began",
+            "the first operation had not completed when the second began",
         ),
         ("process", _) => holds(
             from.process == to.process && from.invoke_index < to.invoke_index,
-            "they are not by one process in this order",
+            "the operations were not run by one process in this order",
         ),
         ("wr", "list-append") => holds(list_wr(from, to), "nothing appended was read"),
         ("ww", "list-append") if list_ww(from, to, history) => Outcome::Confirmed,
@@ -103,9 +105,11 @@ fn verify_edge(edge: &CycleEdge, model: &str, property: &str, history: &History<
         ("ww", "list-append") => Outcome::Refuted("no read shows the order".to_owned()),
         ("rw", "list-append") => Outcome::Refuted("no read missed an append".to_owned()),
         ("wr", "rw-register") if history.initial == Some(&Initial::Any) => {
-            Outcome::Unproved("what was read may have been there at first".to_owned())
+            Outcome::Unproved("the value that was read may be the initial value".to_owned())
         }
-        ("wr", "rw-register") => holds(register_wr(from, to, history), "no value tells the writer"),
+        ("wr", "rw-register") => {
+            holds(register_wr(from, to, history), "no value identifies the writer")
+        }
         // The checker may also have ordered versions by rules that the verifier does not know.
         ("ww", "rw-register") if register_ww(from, to, history) => Outcome::Confirmed,
         ("rw", "rw-register") if register_rw(from, to, history) => Outcome::Confirmed,

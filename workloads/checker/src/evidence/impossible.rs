@@ -31,7 +31,7 @@ pub(super) fn verify_impossible(
                 return Outcome::Refuted(format!("event {index} is on another key"));
             }
             Some(operation) => few.push(operation),
-            None => return Outcome::Refuted(format!("event {index} invokes nothing")),
+            None => return Outcome::Refuted(format!("event {index} is not an invocation")),
         }
     }
     if few.len() > OPERATIONS_MAX {
@@ -45,14 +45,16 @@ pub(super) fn verify_impossible(
             return Outcome::Confirmed;
         }
         Err(why) => {
-            return Outcome::Unproved(format!("the set does not speak for the history: {why}"));
+            return Outcome::Unproved(format!(
+                "these operations alone do not prove that the history is invalid: {why}"
+            ));
         }
     };
     few.retain(|operation| operation.outcome != Ended::Fail);
     match search(&few, &closed, start, Kept::RealTime) {
         Some(true) => Outcome::Refuted("an order explains the operations".to_owned()),
         Some(false) => Outcome::Confirmed,
-        None => Outcome::Unproved(format!("more than {SITUATIONS_MAX} situations")),
+        None => Outcome::Unproved(format!("more than {SITUATIONS_MAX} search states")),
     }
 }
 

@@ -296,7 +296,7 @@ impl Object {
     /// Applies a step of a transaction, such as `["r", 1, null]`. `told` says whether an
     /// acknowledged read must have a result.
     fn apply_part(&mut self, part: &Value, known: bool, told: bool) -> Result<(), String> {
-        let (f, key, value) = pieces(part).ok_or_else(|| format!("what is {part}?"))?;
+        let (f, key, value) = pieces(part).ok_or_else(|| format!("cannot interpret {part}"))?;
         let wrong = |held: &dyn std::fmt::Debug| Err(format!("{part}, but the state is {held:?}"));
         match (self, f.as_str()) {
             (Object::Registers { values, initial }, Some("r" | "read")) if told => {
@@ -322,7 +322,7 @@ impl Object {
                 Ok(())
             }
             (_, Some("r" | "read")) if !known => Ok(()),
-            _ => Err(format!("what is {part}?")),
+            _ => Err(format!("cannot interpret {part}")),
         }
     }
 }
@@ -397,5 +397,8 @@ fn refuse(fits: bool, operation: &Operation, state: &dyn std::fmt::Debug) -> Res
 }
 
 fn unknown(operation: &Operation) -> String {
-    format!("event {}: what is {} of {}?", operation.invoke_index, operation.f, operation.invoked)
+    format!(
+        "event {}: cannot interpret {} of {}",
+        operation.invoke_index, operation.f, operation.invoked
+    )
 }

@@ -90,7 +90,7 @@ fn replay(
     let mut latest_invocation = 0;
     let mut latest_of_process: BTreeMap<u64, u64> = BTreeMap::new();
     for &index in &witness.order {
-        let operation = history.get(index).ok_or(format!("event {index} invokes nothing"))?;
+        let operation = history.get(index).ok_or(format!("event {index} is not an invocation"))?;
         if operation.outcome == Ended::Fail {
             return Err(format!("event {index} failed, so that it had no effect"));
         }

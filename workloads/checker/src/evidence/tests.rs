@@ -58,7 +58,7 @@ fn an_order_is_replayed() {
     refuted(&order(&history, &[2, 0, 4]), "ended before");
     refuted(&order(&history, &[0, 0, 2, 4]), "twice");
     refuted(&order(&history, &[0, 2, 4, 6]), "failed");
-    refuted(&order(&history, &[0, 1]), "invokes nothing");
+    refuted(&order(&history, &[0, 1]), "is not an invocation");
     let late = parse("p0 w1 ; p1 w2 ; p2 r1 ; p3 r1");
     refuted(&order(&late, &[2, 0, 4, 6]), "ended before");
 }
@@ -194,7 +194,10 @@ fn edges_of_lists_are_found_again() {
     assert_eq!(check("strict-serializable", &realtime), Outcome::Confirmed);
     unproved(&check("serializable", &realtime), "does not forbid");
     unproved(&check("causal", &realtime), "does not know which");
-    refuted(&check("strict-serializable", &[(1, "realtime", 0), (0, "rw", 1)]), "not over");
+    refuted(
+        &check("strict-serializable", &[(1, "realtime", 0), (0, "rw", 1)]),
+        "had not completed",
+    );
 }
 
 #[test]
@@ -236,7 +239,7 @@ fn an_order_is_replayed_with_parts_in_either_event() {
         let evidence = Evidence { orders, property, ..evidence("list-append", Verdict::Valid) };
         verify(&evidence, history).outcome
     };
-    refuted(&order(&history, &[0, 2, 4, 6, 8]), "what is");
+    refuted(&order(&history, &[0, 2, 4, 6, 8]), "cannot interpret");
     refuted(&order(&history, &[2, 0, 4, 6]), "the state is");
     refuted(&order(&history, &[0, 2, 4, 6]), "in no order");
     history[4].outcome = Ended::Info;
@@ -257,7 +260,7 @@ fn edges_of_registers_are_found_again() {
     assert_eq!(check(&[(0, "ww", 2), (2, "wr", 3), (3, "rw", 4), (4, "rw", 2), (2, "wr", 3), (3, "rw", 0)]), Outcome::Unproved(
         "the rw edge from event 6 to event 0: the order of the values does not follow from reads alone".to_owned()
     ));
-    refuted(&check(&[(1, "wr", 2), (2, "wr", 1)]), "no value tells");
+    refuted(&check(&[(1, "wr", 2), (2, "wr", 1)]), "no value identifies");
     unproved(&check(&[(1, "ww", 2), (2, "ww", 1)]), "does not follow");
 }
 
@@ -406,10 +409,10 @@ fn what_went_in_and_not_out_is_lost() {
     ]);
     let claimed = |kind, few| claimed("total-queue", "exactly-once", kind, &history, few);
     assert_eq!(claimed("lost-element", &[0]), Outcome::Confirmed);
-    unproved(&claimed("lost-element", &[2]), "do not show it");
+    unproved(&claimed("lost-element", &[2]), "do not show the anomaly");
     assert_eq!(claimed("duplicate-element", &[4, 6]), Outcome::Confirmed);
-    unproved(&claimed("unexpected-element", &[4]), "do not show it");
-    refuted(&claimed("lost-element", &[9]), "invokes nothing");
+    unproved(&claimed("unexpected-element", &[4]), "do not show the anomaly");
+    refuted(&claimed("lost-element", &[9]), "is not an invocation");
     unproved(&claimed("singed-element", &[0]), "no rule");
 }
 
@@ -426,14 +429,14 @@ fn anomalies_of_transactions_without_a_cycle_are_seen_again() {
     history[1].outcome = Ended::Fail;
     let claimed = |kind, few| claimed("list-append", "serializable", kind, &history, few);
     assert_eq!(claimed("G1a", &[2, 6]), Outcome::Confirmed);
-    unproved(&claimed("G1a", &[4]), "do not show it");
+    unproved(&claimed("G1a", &[4]), "do not show the anomaly");
     assert_eq!(claimed("G1b", &[0, 4]), Outcome::Confirmed);
-    unproved(&claimed("G1b", &[0, 6]), "do not show it");
+    unproved(&claimed("G1b", &[0, 6]), "do not show the anomaly");
     assert_eq!(claimed("duplicate-elements", &[8]), Outcome::Confirmed);
     assert_eq!(claimed("incompatible-order", &[6, 8]), Outcome::Confirmed);
-    unproved(&claimed("incompatible-order", &[4, 6]), "do not show it");
+    unproved(&claimed("incompatible-order", &[4, 6]), "do not show the anomaly");
     assert_eq!(claimed("internal", &[10]), Outcome::Confirmed);
-    unproved(&claimed("internal", &[6]), "do not show it");
+    unproved(&claimed("internal", &[6]), "do not show the anomaly");
 }
 
 #[test]
@@ -458,7 +461,7 @@ fn reads_of_a_bank_show_the_total() {
             &history,
         )
         .outcome,
-        "do not show it",
+        "do not show the anomaly",
     );
 }
 

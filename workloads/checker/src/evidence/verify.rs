@@ -75,7 +75,7 @@ pub fn verify(evidence: &Evidence, operations: &[Operation]) -> Verification {
         Verdict::Valid => verify_valid(evidence, start.as_ref(), &history),
         Verdict::Invalid => verify_invalid(evidence, start.as_ref(), &history),
         Verdict::Unknown => {
-            return only(Outcome::Unproved("an unknown verdict claims nothing".to_owned()));
+            return only(Outcome::Unproved("an unknown verdict has nothing to verify".to_owned()));
         }
     };
     let refuted = findings.iter().find(|it| matches!(it.outcome, Outcome::Refuted(_)));

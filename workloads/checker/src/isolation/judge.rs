@@ -114,8 +114,8 @@ pub(super) fn doubt_ambiguous(
 ) {
     if let Some((writer, key, value)) = writes.ambiguity() {
         outcome.doubts.push(format!(
-            "{} was written to {} more than once (again at event {}), so nobody knows which write \
-            was read",
+            "{} was written to {} more than once (again at event {}), so it is unknown which \
+             write was read",
             words::plain(&transactions.values.values[value as usize]),
             words::plain(&transactions.keys[key as usize]),
             transactions.operations[writer as usize].invoke_index,
@@ -204,11 +204,11 @@ pub(super) fn conclude(
         reason = Some(spent);
         (Verdict::Unknown, format!("{name} could not be decided{others}"))
     } else if let Some(Assumed { assumption, .. }) = &outcome.assumed {
-        reason = Some(format!("{name} is broken {assumption}; reads alone do not tell"));
+        reason = Some(format!("{name} is violated {assumption}; the reads alone do not prove it"));
         (Verdict::Unknown, format!("no anomaly follows from reads alone, but some {assumption}"))
     } else if let Some(doubt) = outcome.doubts.first() {
         reason = Some(doubt.clone());
-        (Verdict::Unknown, format!("no anomaly found, which proves nothing here{others}"))
+        (Verdict::Unknown, format!("no anomaly found, but that is inconclusive here{others}"))
     } else {
         let summary = match (outcome.incomplete, level) {
             (Some(how), _) => {

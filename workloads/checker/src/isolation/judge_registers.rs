@@ -158,7 +158,7 @@ impl Registers<'_, '_> {
         meter: &mut Meter<'_>,
         outcome: &mut Outcome,
     ) -> Result<(), Stop> {
-        outcome.incomplete = Some("reads do not tell the order of all writes");
+        outcome.incomplete = Some("reads do not reveal the order of all writes");
         self.implied(level, meter, outcome)?;
         let (edges, present) = self.sure(level, meter, outcome)?;
         if level >= Level::ConsistentView && !Levels::broken(outcome.kinds()).contains(level) {

@@ -40,7 +40,7 @@ levels! {
     StrongReadUncommitted, "strong-read-uncommitted", [StrongSessionReadUncommitted],
         "As read-uncommitted, and writes keep the order of real time.";
     ReadCommitted, "read-committed", [ReadUncommitted],
-        "Nobody sees what was taken back or not yet finished (Adya's PL-2).";
+        "No transaction sees aborted or intermediate writes (Adya's PL-2).";
     StrongSessionReadCommitted, "strong-session-read-committed",
         [ReadCommitted, StrongSessionReadUncommitted],
         "As read-committed, in the order of each process.";
@@ -48,17 +48,17 @@ levels! {
         [StrongSessionReadCommitted, StrongReadUncommitted],
         "As read-committed, in the order of real time.";
     MonotonicView, "monotonic-view", [ReadCommitted],
-        "What a transaction has seen does not disappear before its eyes (Adya's PL-2L).";
+        "Effects that a transaction has observed stay visible to it (Adya's PL-2L).";
     MonotonicSnapshotRead, "monotonic-snapshot-read", [ReadCommitted],
         "Each read sees a snapshot, and later reads later ones (Adya's PL-MSR).";
     MonotonicAtomicView, "monotonic-atomic-view", [ReadCommitted],
-        "Who has seen one effect of a transaction sees all of them from then on.";
+        "A transaction that has seen one effect of another sees all of them from then on.";
     CursorStability, "cursor-stability", [ReadCommitted],
         "As read-committed, and no update of one object is lost (Adya's PL-CS).";
     ReadAtomic, "read-atomic", [MonotonicAtomicView],
         "A transaction sees all effects of another one or none.";
     Causal, "causal", [ReadAtomic],
-        "Who sees an effect sees its causes; what a process did before is a cause.";
+        "A transaction that sees an effect also sees its causes, which include the earlier operations of the same process.";
     UpdateAtomic, "update-atomic", [ReadAtomic],
         "As read-atomic, and no update is lost.";
     Prefix, "prefix", [ReadAtomic],
@@ -79,7 +79,7 @@ levels! {
         "As snapshot-isolation, and a process sees what it saw and did before.";
     StrongSnapshotIsolation, "strong-snapshot-isolation",
         [StrongSessionSnapshotIsolation, StrongReadCommitted],
-        "As snapshot-isolation, and everybody sees what was done before.";
+        "As snapshot-isolation, and every transaction sees all that committed before it began.";
     UpdateSerializable, "update-serializable", [ForwardConsistentView],
         "Transactions that write are serializable (Adya's PL-3U).";
     Serializable, "serializable", [RepeatableRead, UpdateSerializable, SnapshotIsolation],

@@ -137,16 +137,16 @@ fn verdict(kind: Kind) -> String {
 pub(super) fn gloss(kind: Kind) -> &'static str {
     match kind {
         Kind::DuplicateElements => "an element is in a list twice",
-        Kind::NonMonotonicRead => "who had seen a transaction then missed it",
-        Kind::ThinAirRead => "somebody read what nobody wrote",
-        Kind::G1a => "aborted read: what was taken back was seen",
-        Kind::G1b => "intermediate read: what was not finished was seen",
+        Kind::NonMonotonicRead => "a transaction was observed, and later missed by the same reader",
+        Kind::ThinAirRead => "a read returned a value that nobody wrote",
+        Kind::G1a => "aborted read: a write of a failed transaction was seen",
+        Kind::G1b => "intermediate read: a transaction's non-final write was seen",
         Kind::FutureRead => "a transaction read what it only writes later",
-        Kind::DirtyUpdate => "a write builds upon one that was taken back",
-        Kind::IncompatibleOrder => "elements were read in an order that cannot be",
+        Kind::DirtyUpdate => "a write builds upon an aborted write",
+        Kind::IncompatibleOrder => "elements were read in an impossible order",
         Kind::Internal => "a transaction contradicts itself",
         Kind::FracturedRead => "one write of a transaction was seen and another missed",
-        Kind::CausalityViolation => "a read misses what its causes knew",
+        Kind::CausalityViolation => "a read missed a write that causally precedes it",
         Kind::LostUpdate => "two transactions changed the same version",
         Kind::LongFork => "two readers saw two writes in opposite orders",
         Kind::NoSnapshotOrder => "no order of commits and no snapshots explain the reads",
@@ -162,7 +162,7 @@ pub(super) fn gloss(kind: Kind) -> &'static str {
             (Class::G0, Variant::Plain) => "dirty write: writes are interleaved",
             (Class::G1c, Variant::Plain) => "circular information flow",
             (Class::GSingle, Variant::Plain) => {
-                "read skew: one read missed a write that it should know"
+                "read skew: one read missed a write that it should have seen"
             }
             (Class::GNonadjacent, Variant::Plain) => "a cycle that snapshots do not allow",
             (Class::G2Item, Variant::Plain) => "write skew: reads missed each other's writes",
@@ -170,7 +170,9 @@ pub(super) fn gloss(kind: Kind) -> &'static str {
             (Class::G0, Variant::Realtime) => "writes against the order of real time",
             (Class::G1c, Variant::Process) => "information flows against the order of a process",
             (Class::G1c, Variant::Realtime) => "information flows against the order of real time",
-            (_, Variant::Process) => "stale read: a process missed what it knew before",
+            (_, Variant::Process) => {
+                "stale read: a process missed a write that it had already observed"
+            }
             (Class::GSingle, Variant::Realtime) => {
                 "stale read: a read missed a write that had ended"
             }

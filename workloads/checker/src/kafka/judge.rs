@@ -243,7 +243,7 @@ impl Judge<'_, '_> {
                     vec![
                         took_effect,
                         format!(
-                            "B polled {}, which is behind {text} in the log; but nobody ever polled {text}.",
+                            "B polled {}, which comes after {text} in the log; but nobody ever polled {text}.",
                             self.traffic.text(later)
                         ),
                     ]

@@ -124,7 +124,7 @@ impl Order<'_, '_, '_> {
                     let second_by = if earlier == position { "A" } else { "B" };
                     vec![
                         format!("A sent {first}; after that, {second_by} sent {second}, to the same log."),
-                        format!("But in the log {second} is not behind {first}."),
+                        format!("But in the log {second} does not come after {first}."),
                     ]
                 });
             }

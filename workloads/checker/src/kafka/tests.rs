@@ -46,7 +46,7 @@ fn a_message_before_a_polled_one_must_be_polled_too() {
           A: send [["send",1,7]] -> [["send",1,[0,7]]]
           B: poll [["poll"]] -> [["poll",{"1":[[1,8]]}]]
           A sent 7 and was acknowledged.
-          B polled 8, which is behind 7 in the log; but nobody ever polled 7.
+          B polled 8, which comes after 7 in the log; but nobody ever polled 7.
     "#]]
     .assert_eq(&words(&judged(check, &lost)));
     // Another consumer polled it.

@@ -33,7 +33,7 @@ impl StepBudget {
 impl Budget for StepBudget {
     fn exhausted(&self, _bytes: usize) -> Option<String> {
         let asked = self.questions.fetch_add(1, Ordering::Relaxed);
-        (asked >= self.limit).then(|| format!("budget of {} questions", self.limit))
+        (asked >= self.limit).then(|| format!("budget of {} queries to the model", self.limit))
     }
 }
 

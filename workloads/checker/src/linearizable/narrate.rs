@@ -264,7 +264,7 @@ impl<M: Model> Narrator<'_, M> {
         let mut steps = self.because(older, newer, forth);
         steps.extend(self.because(newer, older, back));
         steps.push(format!(
-            "Each of {} and {} was there for one stretch of time only, so both cannot be true.",
+            "Each of {} and {} was the current value for only one interval, so both cannot be true.",
             self.value(older),
             self.value(newer)
         ));
@@ -327,14 +327,14 @@ impl<M: Model> Narrator<'_, M> {
             let order = match prefix {
                 [.., last] if prefix.len() > PREFIX_SHOWN => {
                     format!(
-                        "{} of them make sense in an order that ends with {}",
+                        "{} of them are legal in an order that ends with {}",
                         prefix.len(),
                         name(last)
                     )
                 }
                 _ => {
                     let names: Vec<String> = prefix.iter().map(name).collect();
-                    format!("In this order they make sense: {}", names.join(", then "))
+                    format!("In this order they are legal: {}", names.join(", then "))
                 }
             };
             let mut state = self.model.initial();

@@ -93,7 +93,7 @@ impl Model for Mutex {
         match state {
             MutexState::Free => "free".to_owned(),
             MutexState::Held => "held".to_owned(),
-            MutexState::Unknown => "free or held, nobody told".to_owned(),
+            MutexState::Unknown => "free or held (initial state unknown)".to_owned(),
         }
     }
 

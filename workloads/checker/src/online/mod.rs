@@ -237,12 +237,12 @@ impl Online {
         }
         let unknown = self.obstacle.or_else(|| {
             (partitions.unknown > 0).then(|| {
-                "a value was written again while it could still be read, which takes a search"
+                "a value was written again while it could still be read, which needs a check of the whole history"
                     .to_owned()
             })
         });
         let summary = match unknown {
-            Some(_) => format!("{} keys could not be judged as they went", partitions.unknown),
+            Some(_) => format!("{} keys could not be checked online", partitions.unknown),
             None => format!(
                 "{} operations on {} {} fit in a legal order",
                 self.invocations,
@@ -270,7 +270,7 @@ impl Online {
             _ => return self.give_up(event, "is not an operation of a register"),
         };
         if self.open.contains_key(&process) {
-            return self.give_up(event, "is of a process that has an operation open");
+            return self.give_up(event, "belongs to a process that already has an open operation");
         }
         self.invocations += 1;
         let key = match self.numbers.get(&event.key) {

@@ -76,7 +76,7 @@ struct Work<'t> {
 
 impl Budget for Work<'_> {
     fn exhausted(&self, _bytes: usize) -> Option<String> {
-        (self.table.work() > self.limit).then(|| "limit of work".to_owned())
+        (self.table.work() > self.limit).then(|| "work limit".to_owned())
     }
 }
 

@@ -37,7 +37,8 @@ impl OpenOperations {
         }
         if event.kind == EventKind::Invoke {
             if self.operations.contains_key(&process) {
-                return self.refuse(event, "is of a process that has an operation open");
+                return self
+                    .refuse(event, "belongs to a process that already has an open operation");
             }
             if self.operations.len() >= OPEN_MAX {
                 return self.refuse(event, "begins an operation while too many are open");

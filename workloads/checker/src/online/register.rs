@@ -215,7 +215,7 @@ impl Record {
                 continue;
             };
             if !self.is_exact {
-                let why = "only operations that are forgotten could tell whether the latest ones are legal";
+                let why = "checking the latest operations needs older ones, which are no longer in memory";
                 results.doubt(self.key.as_ref(), why);
             }
             self.pending.append(&mut self.placed);
@@ -245,8 +245,8 @@ impl Record {
     fn report(&mut self, start: &Start, end: End, budget: &dyn Budget, results: &mut Results) {
         let (index, time) = end;
         if self.has_lost_changes {
-            let why = "only operations of unknown outcome that are forgotten could explain the \
-                latest ones";
+            let why = "only operations of unknown outcome that are no longer in memory could \
+                       explain the latest ones";
             results.doubt(self.key.as_ref(), why);
         } else {
             let explanation = explanation(&between(self.operations(), start, index), start, budget);

@@ -166,9 +166,9 @@ impl Windows {
             return (!self.has_evidence).then(|| "no read showed anything to compare".to_owned());
         }
         Some(format!(
-            "the stream is not judged as a whole beyond {} operations; left out are anomalies whose \
-            operations are more than {} apart, and those that only the whole history shows, such as \
-            lost values and values that nobody wrote",
+            "the stream is not checked as a whole beyond {} operations; left out are anomalies \
+             whose operations are more than {} apart, and those that only the whole history \
+             shows, such as lost values and values that nobody wrote",
             count(capacity as u64),
             count(self.size as u64 / 2)
         ))
@@ -179,7 +179,10 @@ impl Windows {
         if event.kind == EventKind::Invoke && self.writes_again(event) {
             self.has_repeats = true;
             self.obstacle.get_or_insert_with(|| {
-                format!("event {} writes a value again, which windows cannot judge", event.index)
+                format!(
+                    "event {} writes a value again, which the windowed check cannot handle",
+                    event.index
+                )
             });
         }
         let is_halfway = self.windows[0].operations().len() >= self.size / 2;

@@ -125,22 +125,22 @@ fn explain(guarantee: Guarantee, text: &str) -> String {
 fn broken_guarantees_are_told_in_words() {
     expect_test::expect![[r#"
         process 0 wrote 1 (A) and then read nothing (B), so 1 must be before nothing.
-        But that is the value from the start, which is before all others."#]]
+        But that is the initial value, which precedes all others."#]]
     .assert_eq(&explain(Guarantee::ReadYourWrites, "p0 w1 ; p0 r_"));
     expect_test::expect![[r#"
         process 1 read 1 (A) and then 2 (B), so 1 must be before 2.
         process 1 read 2 (B) and then 1 (C), so 2 must be before 1.
-        These go round in a circle, so there is no such order of versions."#]]
+        These constraints form a cycle, so there is no such order of versions."#]]
     .assert_eq(&explain(Guarantee::MonotonicReads, "p0 w1 ; p0 w2 ; p1 r1 ; p1 r2 ; p1 r1"));
     expect_test::expect![[r#"
         process 0 replaced 2 by 1 (A), so 2 must be before 1.
         process 0 wrote 1 (A) and then 2 (B), so 1 must be before 2.
-        These go round in a circle, so there is no such order of versions."#]]
+        These constraints form a cycle, so there is no such order of versions."#]]
     .assert_eq(&explain(Guarantee::MonotonicWrites, "p0 c2:1 ; p0 w2"));
     expect_test::expect![[r#"
         process 0 read 2 (A) and then wrote 1 (B), so 2 must be before 1.
         process 1 read 1 (C) and then wrote 2 (D), so 1 must be before 2.
-        These go round in a circle, so there is no such order of versions."#]]
+        These constraints form a cycle, so there is no such order of versions."#]]
     .assert_eq(&explain(Guarantee::WritesFollowReads, "p0 r2 ; p0 w1 ; p1 r1 ; p1 w2"));
 }
 

@@ -80,7 +80,7 @@ pub(super) fn judge(
             let values = cycle.iter().map(|it| it.0).filter(|&it| it < register.values() as u32);
             if initial.is_none() && values.into_iter().any(holds_from) {
                 Judgement::Unknown(
-                    "what was read may have been there at first, which nobody told".to_owned(),
+                    "the value that was read may be the initial value, which is unknown".to_owned(),
                 )
             } else {
                 Judgement::Broken(Box::new(told.cycle(guarantee, &cycle)))
@@ -383,9 +383,9 @@ impl Told<'_> {
             anomaly.edges.clear();
         }
         anomaly.explanation.push(if cycle.len() == 1 {
-            "But that is the value from the start, which is before all others.".to_owned()
+            "But that is the initial value, which precedes all others.".to_owned()
         } else {
-            "These go round in a circle, so there is no such order of versions.".to_owned()
+            "These constraints form a cycle, so there is no such order of versions.".to_owned()
         });
         anomaly
     }

@@ -71,7 +71,7 @@ pub(crate) fn check(
     let measurements = measurements(&mut tally, &findings);
     let summary =
         format!("{} stable, {} never read", counted(tally.stable, "element"), tally.never_read);
-    let valid = Basis::new(tally.stable, summary, "no element was ever seen to stay");
+    let valid = Basis::new(tally.stable, summary, "no element was observed to be stable");
     Ok(findings.check("set-full", spent, valid, measurements))
 }
 

@@ -128,24 +128,24 @@ fn told(result: &Value, element: &Value, is_query: bool) -> Result<Option<bool>,
         (_, Some([same, Value::Bool(answer)])) if same == element => Ok(Some(*answer)),
         (_, Some([same, Value::Null])) if same == element && !is_query => Ok(None),
         _ if !is_query && (result.is_null() || result == element) => Ok(None),
-        _ => Err(format!("{result} is no answer about {element}")),
+        _ => Err(format!("{result} is not an answer about {element}")),
     }
 }
 
 fn integer(value: &Value) -> Result<i64, String> {
-    value.as_i64().ok_or_else(|| format!("{value} is no integer"))
+    value.as_i64().ok_or_else(|| format!("{value} is not an integer"))
 }
 
 /// The elements of a list; null is the empty one.
 fn list(value: &Value) -> Result<&[Value], String> {
     let empty = || value.is_null().then_some(&[][..]);
-    value.as_list().or_else(empty).ok_or_else(|| format!("{value} is no list"))
+    value.as_list().or_else(empty).ok_or_else(|| format!("{value} is not a list"))
 }
 
 /// The text in a value; null is the empty one.
 fn text(value: &Value) -> Result<&str, String> {
     let empty = || value.is_null().then_some("");
-    value.as_str().or_else(empty).ok_or_else(|| format!("{value} is no text"))
+    value.as_str().or_else(empty).ok_or_else(|| format!("{value} is not a string"))
 }
 
 /// The map of registers after a transaction. None if a read cannot have its result.
@@ -160,7 +160,7 @@ fn transaction(state: &Value, call: &Call) -> Result<Option<Value>, String> {
     let mut registers: BTreeMap<Value, Value> =
         held.map(|(register, value)| (name(register), value.clone())).collect();
     let steps = call.result.as_ref().unwrap_or(&call.value);
-    let unsuitable = || format!("{steps} is no list of reads and writes");
+    let unsuitable = || format!("{steps} is not a list of reads and writes");
     for step in steps.as_list().ok_or_else(unsuitable)? {
         let Some([f, register, value]) = step.as_list() else { return Err(unsuitable()) };
         match f.as_str() {

@@ -62,7 +62,7 @@ pub enum TransitionsError {
     #[error("the model failed: {0}")]
     Failed(String),
     /// The initial state must be known.
-    #[error("a model of one's own needs an initial state\nhint: --initial with a JSON value")]
+    #[error("a custom model needs an initial state\nhint: pass --initial with a JSON value")]
     UnknownInitial,
 }
 

@@ -57,7 +57,7 @@ impl<'a> Changes<'a> {
             let involved = [*first, change.witness];
             findings.add("inconsistent-change", Some(change.key), &involved, || {
                 let mut words = vec![format!(
-                    "B tells of {}, and A of something else for that key at that revision.",
+                    "B reports {}, but A reports something else for that key at that revision.",
                     name(change)
                 )];
                 let mut reports = self.of_key(change.key, change.revision, change.revision).iter();

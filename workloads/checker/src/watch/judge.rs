@@ -184,7 +184,7 @@ impl<'a> Judge<'a, '_> {
             let was_there = earlier.value.is_some();
             if change.value.is_some() && change.creates.is_some_and(|creates| creates == was_there)
             {
-                let told = if was_there { "as a creation" } else { "as no creation" };
+                let told = if was_there { "as a creation" } else { "as an update" };
                 let words = format!(
                     "A got {} {told}, but the change before was {}.",
                     name(change),

@@ -72,7 +72,7 @@ pub(super) fn report_wrong_revisions(
         let Some((&revision, &write)) = same.acknowledged.iter().next() else { continue };
         findings.add("inconsistent-change", Some(change.key), &[write, change.witness], || {
             vec![
-                format!("B tells of {}.", name(change)),
+                format!("B reports {}.", name(change)),
                 format!(
                     "A made such a change at revision {revision}, and no write made one at \
                     revision {}.",

@@ -87,19 +87,19 @@ impl<'a> EtcdReader<'a> {
             watches::translate(&all, &report.watches, &mut translation);
         } else {
             registers::translate(&all, &mut translation)?;
-            translation.leave_out("watches, which --model watch judges", report.watches.len());
+            translation.leave_out("watches, which --model watch checks", report.watches.len());
             translation.notes.push(
-                "revisions are not judged here, but by --model watch --property revisions"
+                "revisions are not checked here, but by --model watch --property revisions"
                     .to_owned(),
             );
         }
         if translation.split > 0 {
             let requests = counted(translation.split, "request");
-            self.notes.push(format!("{requests} with several steps or keys: each is judged by itself, not their atomicity"));
+            self.notes.push(format!("{requests} with several steps or keys: each is checked by itself, not their atomicity"));
         }
         self.notes.append(&mut translation.notes);
         for (what, number) in &translation.left_out {
-            self.notes.push(format!("not judged: {what} ({})", count(*number as u64)));
+            self.notes.push(format!("not checked: {what} ({})", count(*number as u64)));
         }
         spans::events(translation.spans)
     }

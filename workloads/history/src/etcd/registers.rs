@@ -182,7 +182,7 @@ impl<'r> Keys<'r> {
             _ => &range.end,
         };
         if self.absences > ABSENCES_MAX {
-            translation.leave_out("ranges, as to the keys that they did not return", 1);
+            translation.leave_out("range reads, for the keys that they did not return", 1);
             return reads;
         }
         // A zero byte as the end stands for all further keys.

@@ -33,7 +33,7 @@ pub(super) fn translate(
                     let scan = answer
                         .filter(|_| !changes)
                         .and_then(|answer| scan(range, answer, revision));
-                    let what = "reads that are no whole scan of a key or a prefix";
+                    let what = "reads that are not a complete scan of a key or a prefix";
                     translation.leave_out(what, usize::from(scan.is_none()));
                     parts.extend(scan);
                     continue;

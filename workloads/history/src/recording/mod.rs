@@ -76,8 +76,8 @@ pub enum RecordingError {
     /// A completion has no invocation, and the property needs one.
     #[error(
         "event {index}: process {process} completes {f} that it never invoked\n\
-        hint: completions alone do not show which operations overlapped; a property that needs no \
-        times, such as serializable, can be judged"
+         hint: completions alone do not show which operations overlapped; a property that needs \
+         no times, such as serializable, can be checked"
     )]
     NoInvocation {
         /// Index of the offending event.
@@ -105,9 +105,10 @@ pub enum RecordingError {
     /// The first event of a history is a completion.
     #[error(
         "the history begins with a completion: process {process} completes {f} that it never \
-        invoked\nhint: completions alone do not show which operations overlapped; a property that \
-        needs no times, such as serializable, can be judged\nhint: if the newest event comes first, \
-        `tac FILE` turns the order; pipe it into `check -`"
+         invoked\n\
+         hint: completions alone do not show which operations overlapped; a property that needs \
+         no times, such as serializable, can be checked\n\
+         hint: if the newest event comes first, `tac FILE` turns the order; pipe it into `check -`"
     )]
     BeginsWithCompletion {
         /// The process.

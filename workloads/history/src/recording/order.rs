@@ -93,7 +93,8 @@ pub(super) fn arrange(
     if by_index && let Some(ranks) = ranks(&moments, indexes) {
         sort(operations, &moments, |moment| ranks[&moment.index]);
         return Ok(Some(
-            "the indexes are not in the order of the lines: they order the events".to_owned(),
+            "the indexes are not in the order of the lines: the events are ordered by index"
+                .to_owned(),
         ));
     }
     let steps = StepsBack::of(&moments);

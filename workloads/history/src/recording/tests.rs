@@ -243,7 +243,7 @@ fn indexes_may_count_the_events_of_a_process_or_order_all() {
         expect![[r#"
             0-3 p1 read null -> 1
             1-2 p0 write 1 -> 1
-            note: the indexes are not in the order of the lines: they order the events
+            note: the indexes are not in the order of the lines: the events are ordered by index
         "#]],
     );
 }

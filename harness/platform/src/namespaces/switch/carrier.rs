@@ -155,7 +155,7 @@ impl Shared {
                 Ok(ready) => ready,
                 Err(Errno::EINTR) => continue,
                 Err(errno) => {
-                    tracing::error!("the switch stops, its links are cut: {errno}");
+                    tracing::error!("the packet switch has stopped, so its links are cut: {errno}");
                     return;
                 }
             };

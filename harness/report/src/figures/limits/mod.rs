@@ -107,7 +107,7 @@ impl Limit {
                 let operations = words::counted(samples(&reported), "operation");
                 let Some(latency) = value(&reported) else {
                     let needed = words::count(percentile.samples_min());
-                    let reason = format!("it has {operations}, and {percentile} needs {needed}");
+                    let reason = format!("there are {operations}, but {percentile} needs {needed}");
                     return Judgement::without_samples(reason);
                 };
                 let summary = format!("{percentile} of {operations} is {latency}");
@@ -117,7 +117,7 @@ impl Limit {
             Rule::Availability { scope, percent, may_equal } => {
                 let Counted { due, served } = count(measurement, scope, Reading::Reported);
                 if due == 0 {
-                    return Judgement::without_samples("no such operation was due");
+                    return Judgement::without_samples("no such operation was scheduled");
                 }
                 let served = served.len() as u64;
                 let summary = format!(
@@ -145,10 +145,10 @@ impl Limit {
                 );
                 let lack = match self.faults(measurement).any(|fault| fault.has_no_majority) {
                     true => {
-                        "no such fault left a healthy majority that got a write; limit `recovery` or \
-                             `write outage` instead"
+                        "no such fault left a healthy majority that received a write; set a limit \
+                         on `recovery` or `write outage` instead"
                     }
-                    false => "no such fault met a write",
+                    false => "no write was attempted during such a fault",
                 };
                 let mut judgement = of_outages(measurement, &outages, *under, lack);
                 if judgement.verdict == Verdict::Valid && self.has_kept_leader(measurement) {
@@ -168,7 +168,7 @@ impl Limit {
                     place: format!("from {} on", words::moment(outage.start)),
                     ended_by_heal: false,
                 });
-                of_outages(measurement, outage.as_slice(), *under, "no write was due")
+                of_outages(measurement, outage.as_slice(), *under, "no write was scheduled")
             }
         }
     }
@@ -276,7 +276,7 @@ fn of_operations(
         let mut notes = measurement.figures.notes.clone();
         notes.extend(measurement.load.starvation());
         match notes.as_slice() {
-            [] => "only waits in the harness exceed the limit; raise --concurrency".to_owned(),
+            [] => "the limit is exceeded only because operations queued in the harness; raise --concurrency".to_owned(),
             notes => notes.join("; "),
         }
     });
@@ -306,12 +306,14 @@ fn of_cost(measurement: &Measurement<'_>, cost: Cost, period: Period, bound: f64
         }
         false if has_asked_less => (
             Verdict::Unknown,
-            Some("fewer operations were due than the limit needs; raise --rate, or use --rate 0"),
+            Some(
+                "fewer operations were scheduled than the limit needs; raise --rate, or use --rate 0",
+            ),
         ),
         true if cost == Cost::Cpu && nodes.any(|it| it.may_lack_children) => (
             Verdict::Unknown,
             Some(
-                "a node ignores SIGCHLD, so only a sealed run sees the CPU time of all its children",
+                "a node ignores SIGCHLD, so only a simulated run sees the CPU time of all its children",
             ),
         ),
         true => (Verdict::Valid, None),
@@ -352,7 +354,7 @@ fn of_outages(
             "only the heal ended the outage, so there was no failover; make the fault longer than the limit"
                 .to_owned()
         }
-        None => "the next fault or the end of the load cut it short".to_owned(),
+        None => "the next fault or the end of the load cut the measurement short".to_owned(),
         Some(at_most) => format!(
             "the operations show only that it lasted between {} and {}",
             words::duration(outage.at_least),

@@ -50,7 +50,7 @@ fn rule(words: &[&str]) -> Result<Rule, String> {
 
 /// `figure` is `[served] [read|write] NAME [of FUNCTION]`.
 fn of_operations(figure: &[&str], phase: Phase, bound: &[&str]) -> Result<Rule, String> {
-    let unknown = || format!("there is no figure {:?}", figure.join(" "));
+    let unknown = || format!("there is no metric {:?}", figure.join(" "));
     let of_served = figure.strip_prefix(&["served"]);
     let (name, operations) = match of_served.unwrap_or(figure) {
         [name] => (name, Operations::All),
@@ -77,7 +77,7 @@ fn availability(scope: Scope, bound: &[&str]) -> Result<Rule, String> {
     match value.strip_suffix('%').and_then(|number| number.trim().parse().ok()) {
         Some(100.0) if !may_equal => Err("nothing is over 100%; use `at least 100%`".to_owned()),
         Some(percent @ 0.0..=100.0) => Ok(Rule::Availability { scope, percent, may_equal }),
-        _ => Err(format!("{value:?} is not a share from 0% to 100%")),
+        _ => Err(format!("{value:?} is not a percentage from 0% to 100%")),
     }
 }
 
@@ -86,7 +86,7 @@ fn time(bound: &[&str]) -> Result<u64, String> {
     let value = value.join(" ");
     let time = humantime::parse_duration(&value).ok().filter(|time| !time.is_zero());
     time.and_then(|time| u64::try_from(time.as_nanos()).ok())
-        .ok_or_else(|| format!("{value:?} is not a time above zero with a unit"))
+        .ok_or_else(|| format!("{value:?} is not a positive duration with a unit, such as 2s"))
 }
 
 fn bound_of(cost: Cost, bound: &[&str]) -> Result<f64, String> {

@@ -56,16 +56,16 @@ pub struct Dispatched {
 #[derive(Debug, thiserror::Error)]
 pub enum RunnerError {
     /// The history or the schedule cannot be written.
-    #[error("write the history: {0}")]
+    #[error("cannot write the history: {0}")]
     Record(#[from] io::Error),
     /// A client panicked.
     #[error(transparent)]
     Worker(#[from] WorkerGone),
     /// All workers ended.
-    #[error("all workers ended by themselves")]
+    #[error("all client workers exited unexpectedly")]
     Workers,
     /// The nemesis panicked.
-    #[error("the nemesis ended by itself")]
+    #[error("the nemesis exited unexpectedly")]
     Nemesis,
 }
 

@@ -146,7 +146,7 @@ fn completion_in((slot, report): (usize, Report)) -> Option<(usize, Completion)>
 
 /// A worker that ended by itself.
 #[derive(Debug, thiserror::Error)]
-#[error("worker {worker} ended by itself; a client panicked")]
+#[error("worker {worker} exited unexpectedly, because a client panicked")]
 pub struct WorkerGone {
     worker: usize,
 }

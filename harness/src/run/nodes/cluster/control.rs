@@ -83,7 +83,9 @@ impl NodeControl for ClusterControl {
 
     fn wipe(&self, node: NodeId) -> Result<u64, PlatformError> {
         if !matches!(self.cluster.platform.process().state(node), ProcessState::Gone { .. }) {
-            return Err(PlatformError::Unsupported(format!("{node} is running and uses its data")));
+            return Err(PlatformError::Unsupported(format!(
+                "{node} is still running, so its data is in use"
+            )));
         }
         self.excuse_end(node);
         self.cluster.note_wipe(node);
@@ -93,7 +95,7 @@ impl NodeControl for ClusterControl {
             disk.begin_phase(Usage::Unused);
         }
         let removed = empty_folder(&data).map_err(|source| PlatformError::Os {
-            what: format!("delete the content of {}", data.display()),
+            what: format!("cannot delete the content of {}", data.display()),
             source,
         })?;
         if let Some(disk) = disk {

@@ -175,7 +175,7 @@ impl Cluster {
         let of_node = |node: &NodeId| {
             let failing = self
                 .failing_since(*node)
-                .map(|_| format!("it keeps ending: {}", final_lines(&self.log(*node), 1)));
+                .map(|_| format!("it keeps exiting: {}", final_lines(&self.log(*node), 1)));
             let reason = failing.or_else(|| starting.get(node).cloned())?;
             Some(format!("{node} of {} ({reason})", self.service_of(*node).name))
         };
@@ -208,7 +208,7 @@ impl Cluster {
                     self.platform.process().state(node)
             {
                 let hint = format!(
-                    "it has kept ending for {limit:?}; if it needs another service, let it wait for that service's health check"
+                    "it has kept exiting for {limit:?}; if it needs another service, let it wait for that service's health check"
                 );
                 return Err(self.death(node, status, Some(hint)));
             }
@@ -259,7 +259,7 @@ impl Cluster {
     }
 
     async fn await_first_node(&self, node: NodeId) -> Result<(), ClusterError> {
-        self.starting.lock().insert(node, "the other nodes wait until it leads".to_owned());
+        self.starting.lock().insert(node, "the other nodes start once it is the leader".to_owned());
         let ready = async {
             while !self.system.is_first_node_ready(&self.addresses()).await {
                 sleep(super::POLL_INTERVAL).await;
@@ -269,9 +269,9 @@ impl Cluster {
         overtime::timeout(limit, ready).await.map_err(|_| {
             let reason = self.system.status_failure().map(|reason| format!(" ({reason})"));
             let detail = format!(
-                "{node} does not lead{}, so the other nodes were not started\n\
-                 hint: leave out `node.wait-for-first` if {node} needs the other nodes to lead, or \
-                 raise `node.start-timeout`",
+                "{node} did not become the leader{}, so the other nodes were not started\n\
+                 hint: leave out `node.wait-for-first` if {node} needs the other nodes to lead, \
+                 or raise `node.start-timeout`",
                 reason.unwrap_or_default()
             );
             ClusterError::NotReady { limit, detail, logs: self.root.display().to_string() }
@@ -331,7 +331,7 @@ impl Cluster {
     fn death(&self, node: NodeId, status: i32, hint: Option<String>) -> ClusterError {
         let log = self.log(node);
         let of_service = (self.services.len() > 1)
-            .then(|| format!("{node} is of the service {}", self.service_of(node).name));
+            .then(|| format!("{node} belongs to the service {}", self.service_of(node).name));
         let hints = of_service.into_iter().chain(hint).chain(self.system.start_hint(node));
         let tail = final_lines(&log, TAIL_LINES)
             + &String::from_iter(hints.map(|hint| format!("\nhint: {hint}")));

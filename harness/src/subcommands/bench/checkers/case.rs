@@ -37,11 +37,11 @@ pub(super) struct Measured {
 /// A case that could not be measured.
 #[derive(Debug, Error)]
 pub(super) enum CaseError {
-    #[error("no checker or no histories of {0}")]
+    #[error("there is no checker, or no test histories, for {0}")]
     Unknown(String),
-    #[error("read the CPU time")]
+    #[error("cannot read the CPU time")]
     Cpu(#[source] nix::Error),
-    #[error("judge the history")]
+    #[error("cannot check the history")]
     Judge(#[source] workloads::model::UnsuitableOperation),
 }
 

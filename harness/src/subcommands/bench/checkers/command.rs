@@ -25,16 +25,16 @@ const POLL: Duration = Duration::from_millis(5);
 #[derive(Debug, Error)]
 pub enum CheckerBenchError {
     /// The case on the command line is invalid.
-    #[error("read the case")]
+    #[error("cannot read the case")]
     Case(#[source] serde_json::Error),
     /// A case could not be judged.
-    #[error("measure the case")]
+    #[error("cannot measure the case")]
     Measure(#[source] CaseFailure),
     /// A child process could not be started or waited for.
-    #[error("run the process of a case")]
+    #[error("cannot run the process of a case")]
     Process(#[source] io::Error),
     /// The results could not be written.
-    #[error("write the results")]
+    #[error("cannot write the results")]
     Json(#[source] serde_json::Error),
 }
 

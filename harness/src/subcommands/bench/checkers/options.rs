@@ -33,7 +33,7 @@ pub struct CheckerBenchArgs {
     /// Memory limit for one check, besides the history
     #[arg(long = "case-memory-budget", alias = "case-memory-limit", default_value = "4GiB", value_parser = bytes, value_name = "BYTES")]
     pub case_memory_limit: usize,
-    /// Be the process of one case
+    /// Run as the child process of one case
     #[arg(long, hide = true, requires = "checkers")]
     pub case: Option<String>,
 }
@@ -49,7 +49,7 @@ impl CheckerBenchArgs {
         if self.sizes.is_empty() || self.sizes.iter().any(|size| !(10..=100_000_000).contains(size))
         {
             return Err(BadUsage(
-                "--sizes: between 10 and 100000000\nhint: --sizes 1000,10000".to_owned(),
+                "--sizes must be between 10 and 100000000\nhint: --sizes 1000,10000".to_owned(),
             ));
         }
         Ok(())

@@ -140,7 +140,7 @@ fn write_measured(text: &mut String, row: &Row, measured: &Measured) -> std::fmt
         }
         Some(Answer::Judged { cpu_seconds, .. }) => {
             let ratio = cpu_seconds / measured.cpu_seconds.max(1e-6);
-            write!(text, "  porcupine {ratio:.1} times as long")?;
+            write!(text, "  porcupine took {ratio:.1} times as long")?;
         }
     }
     if row.is_wrong() {
@@ -163,7 +163,7 @@ pub(super) fn table(rows: &[Row], missing: &[String], porcupine: Option<&str>) -
     // Writing to a string cannot fail.
     let _ = writeln!(
         text,
-        "\n{right} of {} verdicts as constructed, {wrong} wrong, {} without one",
+        "\n{right} of {} verdicts as expected, {wrong} wrong, {} without one",
         rows.len(),
         rows.len() - right - wrong
     );
@@ -171,7 +171,7 @@ pub(super) fn table(rows: &[Row], missing: &[String], porcupine: Option<&str>) -
         let _ = writeln!(text, "the time grows with the size to the power of {highest:.2} at most");
     }
     if !missing.is_empty() {
-        let _ = writeln!(text, "no checker of: {}", missing.join(", "));
+        let _ = writeln!(text, "no checker for: {}", missing.join(", "));
     }
     let _ = match porcupine {
         Some(path) => writeln!(text, "porcupine: {path}"),
@@ -265,8 +265,8 @@ mod tests {
     fn the_table_says_what_is_missing() {
         let rows = [row(None, Verdict::Valid), row(Some("fifo-swap"), Verdict::Unknown)];
         let text = table(&rows, &["stack linearizable".to_owned()], None);
-        assert!(text.contains("1 of 2 verdicts as constructed, 0 wrong, 1 without one"), "{text}");
-        assert!(text.contains("no checker of: stack linearizable"), "{text}");
+        assert!(text.contains("1 of 2 verdicts as expected, 0 wrong, 1 without one"), "{text}");
+        assert!(text.contains("no checker for: stack linearizable"), "{text}");
         assert!(text.contains("porcupine: no program of this name"), "{text}");
     }
 }

@@ -125,8 +125,10 @@ pub fn explain_compose_file(path: &Path, here: &Path) -> Result<String, String> 
         &path.file_name().unwrap_or_default().to_string_lossy(),
     ));
     Ok(format!(
-        "# The load and the groups are guesses. `doctor` also sees the test commands in images.\n{roles}\
-         # To overrule a role, put its line into a TOML file with `format = 2` and `compose = {name}`.\n{text}"
+        "# The load and the groups are guesses. `doctor` also sees the test commands in images.\n\
+         {roles}# To override a role, put its line into a TOML file with `format = 2` and \
+         `compose = {name}`.\n\
+         {text}"
     ))
 }
 
@@ -148,7 +150,7 @@ fn read(path: &Path) -> Result<String, String> {
     let failed = |error: &dyn std::fmt::Display| format!("read {}: {error}", path.display());
     let length = path.metadata().map_err(|error| failed(&error))?.len();
     if length > FILE_BYTES_MAX || !path.is_file() {
-        return Err(failed(&"it is too large, or no file"));
+        return Err(failed(&"it is too large, or not a file"));
     }
     let bytes = std::fs::read(path).map_err(|error| failed(&error))?;
     decode_text(&bytes).map(|text| text.to_string()).map_err(|error| failed(&error))
@@ -197,8 +199,9 @@ fn config(path: &Path) -> Result<String, String> {
         find_program(reader[0].as_ref()).is_ok() && run(reader, &["version"]).is_ok()
     };
     let reader = READERS.into_iter().find(is_installed).ok_or(
-        "`docker compose` reads this file, and is not installed\n\
-         hint: it needs no daemon. Or give the output of `docker compose config --format json` as a file FILE.json",
+        "`docker compose` is needed to read this file, but is not installed\n\
+         hint: it needs no daemon. Or give the output of `docker compose config --format json` as \
+         a file FILE.json",
     )?;
     let files = Vec::from_iter(files(path).iter().map(|file| format!("--file={}", file.display())));
     let output = run(

@@ -65,7 +65,7 @@ impl ServiceTranslation<'_, '_> {
         let all = self.project.services().map(|(_, other)| self.project.networks_of(other));
         let all = Vec::from_iter(all);
         if all.iter().any(|other| other.is_disjoint(&own)) {
-            self.project.remarks.note("networks keep names apart, but not addresses");
+            self.project.remarks.note("networks isolate host names, but not addresses");
         }
         let mut names = Vec::from_iter(service["container_name"].as_str().map(str::to_owned));
         if all.iter().all(|other| *other == own) {

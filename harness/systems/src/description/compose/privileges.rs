@@ -48,7 +48,7 @@ impl ServiceTranslation<'_, '_> {
         for name in self.service["sysctls"].as_object().into_iter().flat_map(Map::keys) {
             let key = format!("sysctls.{name}");
             match HARMLESS_SETTINGS.iter().any(|part| name.contains(part)) {
-                true => self.ignore(&key, "a container has the kernel's default"),
+                true => self.ignore(&key, "the container gets the kernel's default"),
                 false => self.refuse(&key, "it cannot be set, and results could differ without it"),
             }
         }

@@ -72,7 +72,7 @@ impl ServiceTranslation<'_, '_> {
             let key = format!("labels.{label}");
             match (label.as_str(), flag(value)) {
                 (MAY_FINISH, Some(false)) if self.section.contains_key("job") => {
-                    self.refuse(&key, "another service waits for its end");
+                    self.refuse(&key, "another service waits for it to finish");
                 }
                 (MAY_FINISH, Some(may)) => self.set("may-finish", may && !self.always_restarts()),
                 (LOAD, Some(is_load)) => self.set("load", is_load),

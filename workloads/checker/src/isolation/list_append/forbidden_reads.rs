@@ -95,7 +95,7 @@ fn strange_elements(
                         "T1 appended {text} to {key} and failed, so it must have had no effect."
                     ),
                     format!("T2 read {key} = {}, with {text}.", words::list(list)),
-                    "So T2 saw something that was taken back.".to_owned(),
+                    "So T2 saw an aborted write.".to_owned(),
                 ];
                 let of = [writer, reader];
                 words::anomaly(transactions, Kind::G1a, &[read.key], &of, vec![], lines)
@@ -187,9 +187,13 @@ fn dirty_updates(
                 let name = words::plain(&transactions.keys[key as usize]);
                 let (gone, element) = (words::plain(gone), words::plain(element));
                 let lines = vec![
-                    format!("T1 appended {gone} to {name} and failed, so it must have had no effect."),
+                    format!(
+                        "T1 appended {gone} to {name} and failed, so it must have had no effect."
+                    ),
                     format!("T2 appended {element} to {name} and committed."),
-                    format!("The list has {gone} before {element}, so T2 built upon what was taken back."),
+                    format!(
+                        "The list has {gone} before {element}, so T2 built on an aborted write."
+                    ),
                 ];
                 let of = [failed, writer];
                 words::anomaly(transactions, Kind::DirtyUpdate, &[key], &of, vec![], lines)

@@ -168,8 +168,8 @@ impl<'a> Versions<'a> {
                             words::plain(&longest.elements()[at]),
                             words::plain(&list[at]),
                         ),
-                        "Lists only grow at their end, so one of two reads is the beginning of the \
-                        other: at least one of these saw a list that was taken back."
+                        "Lists only grow at their end, so one of two reads must be a prefix of \
+                         the other: at least one of these saw a list that was rolled back."
                             .to_owned(),
                     ];
                     let kind = Kind::IncompatibleOrder;

@@ -155,7 +155,7 @@ fn seen_from(
             Kind::G1a => vec![
                 format!("T1 wrote {text} to {key} and failed, so it must have had no effect."),
                 format!("T2 read {key} = {text}."),
-                "So T2 saw something that was taken back.".to_owned(),
+                "So T2 saw an aborted write.".to_owned(),
             ],
             _ => vec![
                 format!("T1 wrote {text} to {key}, and then something else to {key}."),

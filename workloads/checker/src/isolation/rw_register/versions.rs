@@ -119,7 +119,10 @@ fn contradiction(
 ) {
     findings.add(Kind::IncompatibleOrder, || {
         let name = words::plain(&transactions.keys[key as usize]);
-        let lines = vec![tell(&name), "So the versions of the database are no order.".to_owned()];
+        let lines = vec![
+            tell(&name),
+            "So the versions of the database do not form a consistent order.".to_owned(),
+        ];
         words::anomaly(transactions, Kind::IncompatibleOrder, &[key], &of, vec![], lines)
     });
 }

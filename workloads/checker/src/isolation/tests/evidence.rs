@@ -33,7 +33,7 @@ fn read_skew() {
               - T1 comes before T2: T2 read x = [1], whose last element 1 is from T1.
               - But then T2 comes before T1: T2 read y = [], without T1's append of 1.
               - So T1 would have to come before itself: no order of these transactions is possible.
-              - This is G-single (read skew: one read missed a write that it should know): consistent-view, repeatable-read and all stronger levels rule it out.
+              - This is G-single (read skew: one read missed a write that it should have seen): consistent-view, repeatable-read and all stronger levels rule it out.
         "#]],
     );
 }
@@ -71,7 +71,7 @@ fn registers_in_no_order() {
               - T1 comes before T2: both wrote x; T3 depends, through what was read and the order of processes, on T1, but read x from T2.
               - T2 comes before T1: both wrote x; T4 depends, through what was read and the order of processes, on T2, but read x from T1.
               - So T1 would have to come before itself, which is impossible.
-              - This is causality-violation (a read misses what its causes knew): causal and all stronger levels rule it out.
+              - This is causality-violation (a read missed a write that causally precedes it): causal and all stronger levels rule it out.
         "#]],
     );
 }
@@ -89,7 +89,7 @@ fn broken_causality() {
               - T1 wrote x.
               - T2 depends, through what was read and the order of processes, on T1.
               - But T2 read what x held before anybody wrote it.
-              - This is causality-violation (a read misses what its causes knew): causal and all stronger levels rule it out.
+              - This is causality-violation (a read missed a write that causally precedes it): causal and all stronger levels rule it out.
         "#]],
     );
 }

@@ -231,8 +231,8 @@ impl<D: Discipline> Teller<'_, D> {
                 .to_owned(),
         );
         steps.push(
-            "But none of them can have been: each was pushed after another was on the stack, or \
-            was popped before another could be."
+            "But none of them can have been at the bottom: each was pushed after another was on \
+             the stack, or was popped before another could be."
                 .to_owned(),
         );
         Some(steps)

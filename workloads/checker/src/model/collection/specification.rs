@@ -252,7 +252,7 @@ impl<D: Discipline> Model for Collection<D> {
                 format!("it found nothing, but the {} holds {holds}", D::NOUN)
             }
             CollectionOp::RemoveUnknown => "there is nothing that it could take".to_owned(),
-            CollectionOp::Insert(_) => format!("a {} always takes more", D::NOUN),
+            CollectionOp::Insert(_) => format!("a {} always accepts another element", D::NOUN),
         }
     }
 

@@ -201,7 +201,7 @@ impl Model for Log {
             LogOp::Append { offset: Some(offset), .. } => {
                 format!("it was put at offset {offset}, but the log has {} values", state.len())
             }
-            LogOp::Append { offset: None, .. } => "a log always takes more".to_owned(),
+            LogOp::Append { offset: None, .. } => "a log always accepts another append".to_owned(),
             LogOp::Read(..) | LogOp::Nothing(_) => format!(
                 "it {}, but the log has {} values: {}",
                 self.describe_op(op),

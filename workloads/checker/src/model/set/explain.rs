@@ -102,7 +102,7 @@ impl Teller<'_> {
                 self.telling.name(late),
                 self.telling.name(add)
             ),
-            None => "No order of these operations has them find what they found.".to_owned(),
+            None => "No order of these operations explains their results.".to_owned(),
         });
         steps
     }

@@ -274,13 +274,15 @@ impl Model for Set {
     fn describe_refusal(&self, state: &Members, op: &SetOp) -> String {
         let holds = self.describe_state(state);
         match op {
-            SetOp::Add(_, Some(false)) => format!("it found it inside, but the set holds {holds}"),
-            SetOp::Add(..) => format!("it found it missing, but the set holds {holds}"),
+            SetOp::Add(_, Some(false)) => {
+                format!("it found the element, but the set holds {holds}")
+            }
+            SetOp::Add(..) => format!("it did not find the element, but the set holds {holds}"),
             SetOp::Remove(_, Some(true)) | SetOp::Contains(_, true) => {
-                format!("it found it inside, but the set holds {holds}")
+                format!("it found the element, but the set holds {holds}")
             }
             SetOp::Remove(..) | SetOp::Contains(..) => {
-                format!("it found it missing, but the set holds {holds}")
+                format!("it did not find the element, but the set holds {holds}")
             }
             SetOp::Twice(_) => "a set has no element twice".to_owned(),
             SetOp::Read(_) | SetOp::Saw(_) => {
