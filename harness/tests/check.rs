@@ -391,7 +391,7 @@ fn a_model_of_ones_own_is_judged_by_the_same_search() {
     let broken = dir.run(&["check", "fine.jsonl", "--model", "./broken.jq"]);
     assert!(broken.stderr.contains("broken.jq, line 2: unknown filter"), "{}", broken.stderr);
     let property = ["check", "fine.jsonl", "--model", "./queue.jq", "--property", "serializable"];
-    assert!(dir.run(&property).stderr.contains("judged by linearizable"));
+    assert!(dir.run(&property).stderr.contains("checked for linearizable"));
 }
 
 #[test]

@@ -228,7 +228,10 @@ mod tests {
         fs::write(&file, "").unwrap();
         let error = write_run(&file.join("run"), &fixtures::run(&["none"])).unwrap_err();
         let text = error.to_string();
-        assert!(text.starts_with("create folder ") && text.contains("taken/run: "), "{text}");
+        assert!(
+            text.starts_with("cannot create folder ") && text.contains("taken/run: "),
+            "{text}"
+        );
     }
 
     #[test]

@@ -604,6 +604,6 @@ mod tests {
         let mismatch =
             |value: &str| entry.mismatch("nats", &[("sync".to_owned(), value.to_owned())].into());
         assert_eq!(mismatch("default"), None);
-        assert_eq!(mismatch("always").unwrap(), "these runs have sync=always");
+        assert_eq!(mismatch("always").unwrap(), "these runs have the setting sync=always");
     }
 }

@@ -149,7 +149,7 @@ pub(crate) fn evaluate(
     // 9. At least one run must be valid.
     if items.is_empty() && !counts.has_valid_run() {
         let title = match counts.valid == 0 && (counts.masked > 0 || !findings.is_empty()) {
-            true => "no run was valid, because accepted failures occurred in all of them",
+            true => "there is no valid run, because accepted failures occurred in all runs",
             false => "no run produced a verdict",
         };
         items.push(Item::inconclusive(title.to_owned()));

@@ -127,6 +127,6 @@ mod tests {
                 .unwrap()
                 .contains("no longer fails in 1 run")
         );
-        assert!(conclusion(&[missed]).unwrap().contains("no longer tests it"));
+        assert!(conclusion(&[missed]).unwrap().contains("no longer tests the defect"));
     }
 }

@@ -255,7 +255,9 @@ mod tests {
         assert!(refused(typo).contains("set kill: unexpected argument '--nodez'"));
         assert!(refused(twice).contains("a kill occurs twice"));
         assert!(load("nosuch").unwrap_err().to_string().contains("unknown suite"));
-        assert!(load("nosuch.toml").unwrap_err().to_string().starts_with("read nosuch.toml"));
+        assert!(
+            load("nosuch.toml").unwrap_err().to_string().starts_with("cannot read nosuch.toml")
+        );
     }
 
     #[cfg(feature = "store")]

@@ -110,7 +110,7 @@ fn an_exit_that_a_fault_excuses() {
     let run = format!("{RESTART} --faults=disk-full --stop-at-crash");
     expect(&dir, 0, &run, "Valid    crash");
     let faults = dir.only_run().installed("disk-full");
-    assert!(faults.iter().any(|it| it.to_string().contains("gave up")), "{faults:?}");
+    assert!(faults.iter().any(|it| it.to_string().contains(" exited (")), "{faults:?}");
 }
 
 fn panics_and_disk_errors() {

@@ -75,7 +75,7 @@ fn jobs_do_not_change(scenario: &str, command: &str, code: i32) {
         let ended = dir.run(&[&words[..], &[run.path(), "--jobs", jobs]].concat());
         ended.assert_code(code);
         // The duration of the search is the only part that may differ.
-        let lines = ended.stdout.lines().map(|line| line.split(" moments in ").next());
+        let lines = ended.stdout.lines().map(|line| line.split(" crash points in ").next());
         (lines.flatten().collect::<Vec<_>>().join("\n"), ended.stderr, kept(&run, words[0]))
     });
     if command == "crash-points" {

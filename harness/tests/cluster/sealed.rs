@@ -235,7 +235,7 @@ fn etcd_may_panic_on_a_full_disk() {
     for seed in 7..20 {
         let dir = TestFolder::new();
         let run = run_scenario(&dir, &scenario.replace(r#""7""#, &format!(r#""{seed}""#)), 0);
-        if run.text("schedule.jsonl").contains("gave up (status 2) and was started again") {
+        if run.text("schedule.jsonl").contains("exited (status 2) and was started again") {
             return;
         }
     }

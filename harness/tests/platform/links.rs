@@ -244,5 +244,5 @@ pub(crate) fn shapes_are_refused(platform: &dyn Platform) {
     fabric.shape(&BTreeMap::new(), SEED).expect("nothing to do");
     let error = fabric.shape(&BTreeMap::from([(LINK, NONE)]), SEED).expect_err("cannot");
     assert!(matches!(error, PlatformError::Unsupported(_)), "{error}");
-    assert!(error.to_string().contains("hint: --platform namespaces"), "{error}");
+    assert!(error.to_string().contains("hint: use --platform namespaces"), "{error}");
 }

@@ -386,7 +386,7 @@ impl Scenario {
             self.platform.process().start(n(1), &command).expect_err("cannot start").to_string()
         };
         let missing = refused(Path::new("/nonexistent/program"));
-        assert!(missing.starts_with("find the program /nonexistent/program"), "{missing}");
+        assert!(missing.starts_with("cannot find the program /nonexistent/program"), "{missing}");
         let no_program = self.log(n(1)).with_extension("no-program");
         fs::write(&no_program, [0; 16]).expect("writes");
         let not_executable = refused(&no_program);

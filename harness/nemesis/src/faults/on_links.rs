@@ -274,7 +274,7 @@ impl Counts {
         }
     }
 
-    /// The counts in words: `812 packets met it: 79 lost`.
+    /// The counts in words: `812 packets affected: 79 lost`.
     fn words(&self) -> String {
         let LinkCounters {
             packets,
@@ -377,8 +377,8 @@ mod tests {
     #[test]
     fn counts_say_only_what_happened() {
         let mut counts = Counts::default();
-        assert_eq!(counts.words(), "0 packets met it");
+        assert_eq!(counts.words(), "0 packets affected");
         counts.carried = LinkCounters { packets: 9, lost: 2, ..LinkCounters::default() };
-        assert_eq!(counts.words(), "9 packets met it: 2 lost");
+        assert_eq!(counts.words(), "9 packets affected: 2 lost");
     }
 }

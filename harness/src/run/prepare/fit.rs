@@ -29,22 +29,22 @@ const OPERATOR_FAULTS: [OperatorFault; 4] = [
     OperatorFault {
         kind: &MEMBERSHIP,
         operator: Operator::Members,
-        reason: "it needs `operators.members` in the adapter file",
+        reason: "it needs operators.members in the adapter file",
     },
     OperatorFault {
         kind: &WIPE,
         operator: Operator::Members,
-        reason: "it needs `operators.members` in the adapter file",
+        reason: "it needs operators.members in the adapter file",
     },
     OperatorFault {
         kind: &TRANSFER,
         operator: Operator::Transfer,
-        reason: "it needs `operators.transfer` in the adapter file",
+        reason: "it needs operators.transfer in the adapter file",
     },
     OperatorFault {
         kind: &SNAPSHOT,
         operator: Operator::Snapshot,
-        reason: "it needs `operators.snapshot` in the adapter file",
+        reason: "it needs operators.snapshot in the adapter file",
     },
 ];
 

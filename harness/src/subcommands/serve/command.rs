@@ -28,7 +28,7 @@ pub struct ServeArgs {
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
     /// The folder does not exist.
-    #[error("cannot open {}: {source}\nhint: the folder of results, such as the one of --out", folder.display())]
+    #[error("cannot open {}: {source}\nhint: give the results folder, as passed to --out", folder.display())]
     Folder {
         /// The folder.
         folder: PathBuf,
@@ -36,7 +36,7 @@ pub enum ServeError {
         source: std::io::Error,
     },
     /// The port is in use, or not allowed.
-    #[error("cannot listen on {address}: {source}\nhint: --port 0 takes any free one")]
+    #[error("cannot listen on {address}: {source}\nhint: --port 0 picks a free port")]
     Listen {
         /// The address.
         address: SocketAddr,

@@ -189,7 +189,7 @@ pub(super) mod tests {
         for _ in 0..2 {
             let runs = listing.read(root.path());
             assert_eq!(runs.len(), 1);
-            assert_eq!((runs[0].path.as_str(), runs[0].word()), ("a", "not judged"));
+            assert_eq!((runs[0].path.as_str(), runs[0].word()), ("a", "not checked"));
         }
     }
 }

@@ -106,7 +106,10 @@ async fn nothing_counts_before_the_window() {
 async fn a_missing_key_is_an_error() {
     let tally = run_until_enough(Operation::Get).await;
     assert!(tally.errors > 0 && tally.completed > tally.errors, "{tally:?}");
-    assert_eq!(tally.first_error.as_deref(), Some("the wrong value: a key is missing"));
+    assert_eq!(
+        tally.first_error.as_deref(),
+        Some("a read returned the wrong value: a key is missing")
+    );
 }
 
 #[tokio::test]

@@ -57,7 +57,7 @@ fn a_spent_budget_is_named_with_its_key() {
     let budget = StepBudget::new(0);
     let check = check(&operations, model("cas-register").unwrap(), &options, &budget).unwrap();
     assert_eq!(check.verdict, Verdict::Unknown);
-    assert_eq!(check.reason.as_deref(), Some("key 7: budget of 0 questions"));
+    assert_eq!(check.reason.as_deref(), Some("key 7: budget of 0 queries to the model"));
 }
 
 #[test]
