@@ -59,7 +59,8 @@ impl Context {
         };
         if let Some(pinned) = pinned.filter(|pinned| **pinned != digest) {
             return refuse(format!(
-                "the run needs {pinned:?}, but the image is now {digest}\nhint: with --adapter FILE, a replay takes the current images"
+                "the run needs {pinned:?}, but the image is now {digest}\n\
+                 hint: with --adapter FILE, a replay takes the current images"
             ));
         }
         Image::open(source, &digest, cache.find(&digest).ok_or(io::ErrorKind::NotFound)?)

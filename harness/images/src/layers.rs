@@ -100,7 +100,7 @@ impl Changes<'_> {
         let folder = place.parent().unwrap_or(self.root);
         match name.as_bytes().strip_prefix(WHITEOUT) {
             Some(b"" | b"." | b"..") => {
-                return refuse("a whiteout entry points outside its folder");
+                return refuse("a whiteout entry leaves its folder");
             }
             Some(OPAQUE) => {
                 create_folders(folder)?;

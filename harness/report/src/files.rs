@@ -28,7 +28,7 @@ pub enum WriteError {
         source: io::Error,
     },
     /// The file cannot be written.
-    #[error("write {}: {source}", path.display())]
+    #[error("cannot write {}: {source}", path.display())]
     Write {
         /// The file.
         path: PathBuf,
@@ -240,7 +240,7 @@ mod tests {
         let path = root.path().join("results.json");
         fs::create_dir(&path).unwrap();
         let error = write_json(&path, &1).unwrap_err();
-        assert!(error.to_string().starts_with("write "), "{error}");
+        assert!(error.to_string().starts_with("cannot write "), "{error}");
         assert_eq!(fs::read_dir(root.path()).unwrap().count(), 1);
     }
 }

@@ -29,7 +29,7 @@ pub enum ReadRunError {
         folder: PathBuf,
     },
     /// A file cannot be opened.
-    #[error("open {}: {source}", path.display())]
+    #[error("cannot open {}: {source}", path.display())]
     Open {
         /// The file.
         path: PathBuf,

@@ -15,7 +15,7 @@ pub fn print(text: &str, tally: &mut Tally) {
     }
     match out.write_all(output::printable(text).as_bytes()).and_then(|()| out.flush()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
-            output::note(&format!("error: write to stdout: {error}"));
+            output::note(&format!("error: cannot write to stdout: {error}"));
             tally.add(Exit::BadUsage);
         }
         Ok(()) | Err(_) => {}

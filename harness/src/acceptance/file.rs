@@ -93,7 +93,8 @@ impl AcceptedFile {
     }
 
     fn text(&self) -> Result<String, BadUsage> {
-        let failed = |reason: String| BadUsage(format!("read {}: {reason}", self.path().display()));
+        let failed =
+            |reason: String| BadUsage(format!("cannot read {}: {reason}", self.path().display()));
         let bytes = std::fs::read(self.path()).map_err(|error| failed(error.to_string()))?;
         // UTF-8 stays as it is, so that an added entry is the only change of the file.
         match std::str::from_utf8(&bytes).ok().filter(|text| !text.contains('\0')) {
@@ -127,7 +128,8 @@ impl AcceptedFile {
             if let Some((finding, scenario)) = entry.released.clone().zip(entry.scenario.clone()) {
                 if !entry.failures.is_empty() || !entry.needs().is_empty() {
                     return Err(refused(
-                        "the entry has both the old table `finding` and the fields that replace it; keep only one of them",
+                        "the entry has both the old table `finding` and the fields that replace \
+                         it; keep only one of them",
                     ));
                 }
                 let finding = released::upgraded(finding, &scenario);

@@ -243,14 +243,16 @@ impl Entry {
             self.failures.iter().find(is_silent).and_then(|crash| crash.ended.as_ref())
         {
             return Some(format!(
-                "the entry is broad: it accepts every silent crash with {ended}; make the node print a stack trace to narrow it"
+                "the entry is broad: it accepts every silent crash with {ended}; make the node \
+                 print a stack trace to narrow it"
             ));
         }
         let whole = self.failures.iter().find(|failure| failure.is_whole_check());
         if let Some(whole) = whole.filter(|_| self.released.is_none() && self.leave_out.is_empty())
         {
             return Some(format!(
-                "the entry is broad: in runs with {} it accepts “{whole}”, whatever the defect; set `leave-out` to avoid the trigger instead",
+                "the entry is broad: in runs with {} it accepts “{whole}”, whatever the defect; \
+                 set `leave-out` to avoid the trigger instead",
                 self.needs()
             ));
         }
@@ -263,7 +265,11 @@ impl Entry {
         };
         (self.released.is_some() && self.failures.iter().any(is_wide)).then(|| {
             let link = command_line::quoted(self.issue.as_ref());
-            format!("this entry was written by an earlier release, is too broad, and may hide other defects; `{} accept {link}` narrows it", program::command())
+            format!(
+                "this entry was written by an earlier release, is too broad, and may hide \
+                     other defects; `{} accept {link}` narrows it",
+                program::command()
+            )
         })
     }
 

@@ -29,7 +29,9 @@ pub struct Group {
 pub enum GroupError {
     /// The folder has no runs.
     #[error(
-        "no run found in {0}\nhint: give the folder of a run (results/latest), or one that holds runs (results/register-kill)"
+        "no run found in {0}\n\
+         hint: give the folder of a run (results/latest), or one that holds runs \
+         (results/register-kill)"
     )]
     Empty(String),
     /// A run cannot be read.

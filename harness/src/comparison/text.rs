@@ -43,7 +43,11 @@ pub(crate) fn render(comparison: &Comparison) -> String {
     if comparison.regressions() > 0 {
         text.push('\n');
     } else if comparison.needs_turns() {
-        text.push_str(&format!("\nB is slower, but the machine may be the cause\nhint: interleave runs of A and B, {PAIRS_MIN} to {PAIRS_MAX} times each; `suite --last-good` does that\n"));
+        text.push_str(&format!(
+            "\nB is slower, but the machine may be the cause\n\
+                                hint: interleave runs of A and B, {PAIRS_MIN} to {PAIRS_MAX} \
+                                times each; `suite --last-good` does that\n"
+        ));
     } else if comparison.has_evidence() && !comparison.may_serve_less() {
         text.push_str("\nno metric has regressed\n");
     }

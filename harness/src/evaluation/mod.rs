@@ -205,7 +205,7 @@ fn notes(
         },
         Note::new("waived", "Waived", untested.waived.iter().cloned().collect()),
         Note::new("no verdict", "Runs without a verdict", counts.describe_inconclusive_runs()),
-        Note::new("controls", "Controls", passed_controls),
+        Note::new("controls", "Negative controls", passed_controls),
         Note::new("commands", "Test commands", observations.test_commands.lines()),
         Note {
             total: assertions.totals(),

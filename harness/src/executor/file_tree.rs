@@ -19,7 +19,8 @@ pub(crate) fn groups(results: &Path) -> Result<Vec<String>, BadUsage> {
 /// The usage error for a folder `results` that contains no campaign.
 pub(crate) fn no_results(results: &Path) -> BadUsage {
     BadUsage(format!(
-        "{} has no results of a suite or a search\nhint: give the folder that you passed to `suite` or `hunt` as --out",
+        "{} has no results of a suite or a search\n\
+         hint: give the folder that you passed to `suite` or `hunt` as --out",
         results.display()
     ))
 }

@@ -206,8 +206,8 @@ impl FolderLock {
     /// Locks the existing `folder`. Fails with a usage error if another process holds the lock.
     pub(crate) fn take(folder: &Path) -> Result<FolderLock, BadUsage> {
         let shown = folder.display();
-        let opened =
-            File::open(folder).map_err(|error| BadUsage(format!("open {shown}: {error}")))?;
+        let opened = File::open(folder)
+            .map_err(|error| BadUsage(format!("cannot open {shown}: {error}")))?;
         match opened.try_lock() {
             Err(TryLockError::WouldBlock) => {
                 Err(BadUsage(format!("another process is already writing results to {shown}")))

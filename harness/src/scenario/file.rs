@@ -38,7 +38,8 @@ pub struct Scenario {
 #[derive(Debug, thiserror::Error)]
 pub enum ScenarioError {
     /// The file cannot be read.
-    #[error("cannot read scenario {}: {source}\nhint: give a file, or a name from `list scenarios`", path.display())]
+    #[error("cannot read scenario {}: {source}\n\
+             hint: give a file, or a name from `list scenarios`", path.display())]
     Read {
         /// The file.
         path: PathBuf,

@@ -197,7 +197,7 @@ fn guarantee(folder: &Path, check: &str) -> &'static str {
         COMMANDS => "Every test command that ends by itself exits with 0.",
         ASSERTIONS => "The assertions inside the nodes and the client programs hold.",
         RECOVERY => "After the last fault, every node serves clients again and catches up.",
-        START => "The cluster starts with every setting that its description offers.",
+        START => "The cluster starts with every setting that its adapter file offers.",
         AGREEMENT => "All nodes, across their restarts, log the same value for a key.",
         TERMS => "A term has at most one leader.",
         _ if is_limit(check) => "The system serves within its limits.",

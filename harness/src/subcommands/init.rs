@@ -44,11 +44,11 @@ fn write_new(folder: &Path, files: &[(&str, String)]) -> Result<(), BadUsage> {
         )));
     }
     fs::create_dir_all(folder.join("schemas"))
-        .map_err(|error| BadUsage(format!("create {}: {error}", folder.display())))?;
+        .map_err(|error| BadUsage(format!("cannot create {}: {error}", folder.display())))?;
     for (name, text) in files {
         File::create_new(folder.join(name))
             .and_then(|mut file| file.write_all(text.as_bytes()))
-            .map_err(|error| BadUsage(format!("write {}: {error}", shown(folder, name))))?;
+            .map_err(|error| BadUsage(format!("cannot write {}: {error}", shown(folder, name))))?;
     }
     Ok(())
 }

@@ -105,7 +105,10 @@ pub(crate) fn run(args: &MergeArgs) -> anyhow::Result<Tally> {
         let current = without_merged_shards(parts, &merged_nights(&folder));
         for reason in &current.stale {
             output::result(&format!(
-                "{}: no new results\nincomplete  {}\nhint: delete the shards of work that you no longer run, or merge them again with another --out\n",
+                "{}: no new results\n\
+                 incomplete  {}\n\
+                 hint: delete the shards of work that you no longer run, or merge them again with \
+                 another --out\n",
                 output::one_line(&group),
                 output::one_line(reason)
             ));

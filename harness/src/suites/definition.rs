@@ -35,7 +35,7 @@ pub enum DefinitionError {
         name: String,
     },
     /// The file cannot be read.
-    #[error("read {path}: {source}")]
+    #[error("cannot read {path}: {source}")]
     Read {
         /// The path of the file.
         path: String,

@@ -107,7 +107,8 @@ fn figure_texts<'a>(runs: impl Iterator<Item = &'a RunRecord> + Clone) -> [Optio
 fn earlier_release_note<'a>(mut runs: impl Iterator<Item = &'a RunRecord>) -> Markup {
     html! {
         @if runs.any(|run| run.figures.is_none() && run.availability.is_some()) {
-            p.note { "* Computed with the definitions of an earlier release, so not comparable with current metrics." }
+            p.note { "* Computed with the definitions of an earlier release, so not comparable \
+                      with current metrics." }
         }
     }
 }

@@ -49,7 +49,8 @@ impl LastGood {
             .map_err(|error| refuse(error.to_string()))?;
         if !cases.iter().any(|case| case.record.is_fault_free()) {
             return Err(refuse(
-                "only cases without faults run interleaved with the last good version\nhint: add a case with faults = [\"none\"]"
+                "only cases without faults run interleaved with the last good version\n\
+                 hint: add a case with faults = [\"none\"]"
                     .to_owned(),
             ));
         }

@@ -205,7 +205,7 @@ impl Record {
     /// `summary.md` of the night in this folder.
     pub(super) fn summary(&self, evaluation: &Evaluation, folder: &Path) -> JobSummary {
         let title = format!("Suite {}: {}", self.suite, self.headline(evaluation));
-        let figures = words::counted(self.changes.compared as u64, "figure");
+        let figures = words::counted(self.changes.compared as u64, "metric");
         let Record { version, seed, .. } = self;
         let totals = format!(
             "{}. {figures} had a baseline. Breakwater {version}, suite seed {seed}.",

@@ -79,7 +79,7 @@ impl TlsFiles {
     pub(crate) fn read(&self, here: &Path) -> Result<Tls, String> {
         let read = |path: &Path| {
             let path = here.join(path);
-            std::fs::read(&path).map_err(|error| format!("read {}: {error}", path.display()))
+            std::fs::read(&path).map_err(|error| format!("cannot read {}: {error}", path.display()))
         };
         let invalid =
             |path: &Path, error: &dyn fmt::Display| format!("{}: {error}", path.display());

@@ -354,7 +354,8 @@ const fn sequential(models: &'static [&'static str], check: CheckFn) -> CheckerI
 
 /// The row of an object with bounded staleness.
 const fn staleness(models: &'static [&'static str], check: CheckFn) -> CheckerInfo {
-    let about = "Each key is linearizable if reads may be stale by a bounded time; the smallest such bound is reported.";
+    let about = "Each key is linearizable if reads may be stale by a bounded time; the smallest \
+                 such bound is reported.";
     CheckerInfo { models, property: "bounded-staleness", about, check }
 }
 

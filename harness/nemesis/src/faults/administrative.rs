@@ -60,7 +60,7 @@ pub(super) fn install(
         }
         command
     });
-    let background = background.map_err(|error| format!("start a thread: {error}"))?;
+    let background = background.map_err(|error| format!("cannot start a thread: {error}"))?;
     Ok(Installed::new(Repeated(background), seen, true))
 }
 

@@ -172,7 +172,7 @@ fn perform(argv: &[String]) -> Observation {
             Observation::Unconfirmed { reason, evidence: json!({ "output": output }) }
         }
         Err(error) => {
-            let reason = format!("run `{command}`: {error}");
+            let reason = format!("cannot run `{command}`: {error}");
             Observation::Unconfirmed { reason, evidence: Value::Null }
         }
     }
@@ -219,7 +219,7 @@ mod tests {
         assert_eq!(evidence["output"], "no");
         let absent = perform(&["/no/such/program".to_owned()]);
         assert!(
-            matches!(absent, Observation::Unconfirmed { reason, .. } if reason.starts_with("run `/no/such"))
+            matches!(absent, Observation::Unconfirmed { reason, .. } if reason.starts_with("cannot run `/no/such"))
         );
     }
 }

@@ -102,7 +102,7 @@ impl Fault for Cycles {
         let background = match background {
             Ok(background) => background,
             Err(error) => {
-                let reason = format!("start a thread: {error}");
+                let reason = format!("cannot start a thread: {error}");
                 let fault = ActiveCycles { cycles: self.clone(), nodes, background: None };
                 return Ok(Installed::new(
                     fault,
@@ -264,7 +264,7 @@ impl Worker {
                 *self.done.rounds.entry(node).or_default() += 1;
             }
             Ok(state) => self.done.problem(format!("{node} is {state:?}")),
-            Err(error) => self.done.problem(format!("start {node}: {error}")),
+            Err(error) => self.done.problem(format!("cannot start {node}: {error}")),
         }
     }
 }

@@ -145,7 +145,8 @@ impl Partition {
             "outgoing" if groups.len() <= 2 => Direction::Outgoing,
             other => {
                 return Err(format!(
-                    "{other:?} is not a valid direction for this partition\nhint: use both, or with two sides incoming or outgoing"
+                    "{other:?} is not a valid direction for this partition\n\
+                     hint: use both, or with two sides incoming or outgoing"
                 ));
             }
         };

@@ -168,7 +168,8 @@ impl ActiveFault for Away {
         let before = reaction(node, context, Instant::now() + START_TIMEOUT);
         let repaired = if before == SERVES { Ok(false) } else { self.put_back(context) };
         let mut problems = start(&self.good, context);
-        let repaired = repaired.map_err(|error| problems.push(format!("start {node}: {error}")));
+        let repaired =
+            repaired.map_err(|error| problems.push(format!("cannot start {node}: {error}")));
         if !problems.is_empty() {
             let reason = problems.join("; ");
             record.heal_failure = Some(reason.clone());

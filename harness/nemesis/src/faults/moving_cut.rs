@@ -53,7 +53,7 @@ pub(super) fn install_moving_cut(
             let fault = MovingCut { stop, claim, touched, dropped_before, progress };
             Ok(Installed::new(fault, seen, quorum_left))
         }
-        Err(error) => Err(Skipped::new(format!("start a thread: {error}"))),
+        Err(error) => Err(Skipped::new(format!("cannot start a thread: {error}"))),
     }
 }
 

@@ -81,7 +81,7 @@ impl Fault for Newcomer {
             empty(context, new).map_err(|error| format!("wipe {new}: {error}"))?;
             context.control.renumber(new);
             let started = context.control.restart_joining(new);
-            started.map_err(|error| format!("start {new}: {error}"))?;
+            started.map_err(|error| format!("cannot start {new}: {error}"))?;
             changes().restore(new, &before)
         });
         let unfinished = replaced.is_err().then(|| Wiped::new(vec![new], before.clone()));

@@ -96,7 +96,7 @@ impl Fault for Slow {
         let (background, seen) = match background {
             Ok(background) => (Some(background), seen),
             Err(error) => {
-                let reason = format!("start a thread: {error}");
+                let reason = format!("cannot start a thread: {error}");
                 (None, Observation::Unconfirmed { reason, evidence: json!({}) })
             }
         };
@@ -116,7 +116,7 @@ impl Slow {
                     before.insert(node, (pid, cpu::time_of_process(pid), Instant::now()));
                 }
                 Ok(state) => done.problem(format!("{node} is {state:?}")),
-                Err(error) => done.problem(format!("stop {node}: {error}")),
+                Err(error) => done.problem(format!("cannot stop {node}: {error}")),
             }
         }
         stop.wait(Duration::from_millis(self.stopped_ms));

@@ -102,7 +102,7 @@ impl Fault for Wipe {
                 match context.control.restart(node) {
                     Ok(ProcessState::Running { .. } | ProcessState::Gone { .. }) => {}
                     Ok(state) => problems.push(format!("{node} is {state:?}")),
-                    Err(error) => problems.push(format!("start {node}: {error}")),
+                    Err(error) => problems.push(format!("cannot start {node}: {error}")),
                 }
             }
         }

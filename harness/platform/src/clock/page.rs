@@ -55,7 +55,7 @@ impl ClockPage {
         let file: File = memfd_create(FILE_NAME, MFdFlags::MFD_CLOEXEC)
             .map_err(|errno| PlatformError::os("make a file in memory", errno.into()))?
             .into();
-        file.set_len(2 * PAGE as u64).map_err(os("make room for a clock"))?;
+        file.set_len(2 * PAGE as u64).map_err(os("allocate memory for a clock"))?;
         file.write_all_at(image, PAGE as u64).map_err(os("write the image of a clock"))?;
         let access = libc::PROT_READ | libc::PROT_WRITE;
         // SAFETY: a new mapping, at an address of the kernel's choice, of a file that is long

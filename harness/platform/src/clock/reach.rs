@@ -31,7 +31,7 @@ const LOOK_AGAIN: Duration = Duration::from_millis(10);
 /// the main process is gone.
 pub(super) fn processes(main: i32) -> Result<Vec<i32>, String> {
     let Some(stub) = stat(main).map(|stat| stat.ppid) else { return Ok(Vec::new()) };
-    let found = descendants(stub).map_err(|error| format!("list its processes: {error}"))?;
+    let found = descendants(stub).map_err(|error| format!("cannot list its processes: {error}"))?;
     Ok(found.into_keys().collect())
 }
 

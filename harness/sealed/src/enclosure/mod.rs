@@ -84,10 +84,10 @@ pub(crate) fn enter(
     let layers = Layers::build(&OF_THE_WORLD, patch::Patch::default());
     let mut layers = layers.map_err(failed("make a private copy of the file systems"))?;
     let inside = |path: &str| layers.target(path.as_ref());
-    machine::make_devices(&inside("/dev")).map_err(failed("make /dev for the world"))?;
-    memory(inside(ROOT)).map_err(failed("mount the memory of the world"))?;
+    machine::make_devices(&inside("/dev")).map_err(failed("make /dev for the simulation"))?;
+    memory(inside(ROOT)).map_err(failed("mount the memory of the simulation"))?;
     for folder in [RUN, TEMPORARY] {
-        fs::create_dir(inside(folder)).map_err(failed("create a folder of the world"))?;
+        fs::create_dir(inside(folder)).map_err(failed("create a folder of the simulation"))?;
     }
     bind(&folder, &inside(RUN)).map_err(failed("mount the folder of the run"))?;
     for image in &setup.images {
@@ -109,9 +109,9 @@ pub(crate) fn enter(
     fs::create_dir_all(NODES).map_err(failed("create the folder of the nodes"))?;
     let nodes = File::open(NODES).map_err(failed("open the folder of the nodes"))?;
     memory(NODES).map_err(failed("mount the memory of the nodes"))?;
-    machine::make_names().map_err(failed("make /etc/hosts for the world"))?;
-    machine::make_processors(processors).map_err(failed("make /sys for the world"))?;
-    let keeper = keep_processes().map_err(failed("mount /proc for the world"))?;
+    machine::make_names().map_err(failed("make /etc/hosts for the simulation"))?;
+    machine::make_processors(processors).map_err(failed("make /sys for the simulation"))?;
+    let keeper = keep_processes().map_err(failed("mount /proc for the simulation"))?;
     for settings in SETTINGS.map(Path::new).into_iter().filter(|settings| settings.exists()) {
         let protected = bind(settings, settings).and_then(|()| remount_read_only(settings));
         protected.map_err(failed("protect the settings of the kernel"))?;

@@ -56,7 +56,7 @@ pub enum ShrinkError {
     #[error(transparent)]
     Write(#[from] WriteError),
     /// A candidate cannot be started.
-    #[error("make a run: {0}")]
+    #[error("cannot start a run: {0}")]
     Run(#[from] io::Error),
 }
 

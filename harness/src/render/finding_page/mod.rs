@@ -408,7 +408,9 @@ impl BugReport<'_> {
             .to_owned();
         };
         if self.has_harness_image() {
-            return "Run the command in the results folder of the suite run or search. It repeats the run exactly, in the image that made it.".to_owned();
+            return "Run the command in the results folder of the suite run or search. It repeats \
+                    the run exactly, in the image that made it."
+                .to_owned();
         }
         let mut text = format!("Save the scenario as {}.toml. ", self.number);
         text += match self.finding.explanation.shrink_stage() {

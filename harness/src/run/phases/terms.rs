@@ -48,7 +48,8 @@ pub(crate) fn check(samples: &[RoleSample], are_true: Option<bool>) -> Option<Ch
         // In a system without a leader, all nodes claim to lead from the start.
         samples.first().filter(|first| first.nodes.len() > 1 && claims(first).count() == 1)?;
         let conflict = samples.chunks(1).find_map(|sample| count(sample).err())?;
-        let remedy = "set `true-terms = true` in [client] if the system guarantees at most one leader per term, and `false` otherwise";
+        let remedy = "set `true-terms = true` in [client] if the system guarantees at most one \
+                      leader per term, and `false` otherwise";
         return Some(unknown(conflict.sentence(), remedy));
     }
     let has_leader = samples.iter().flat_map(|it| it.nodes.values()).any(|role| role.leads());

@@ -193,7 +193,9 @@ pub(super) fn check_added_operations(run: &ResolvedRun) -> Result<(), BadUsage> 
 pub(super) fn check_warm_up(ResolvedRun { spec, .. }: &ResolvedRun) -> Result<(), BadUsage> {
     if spec.scenario.is_none() && spec.warm_up.is_some_and(|time| time >= spec.time_limit) {
         return Err(BadUsage(
-            "--warm-up leaves nothing to measure\nhint: the warm-up counts towards --time-limit, so make it shorter".to_owned(),
+            "--warm-up leaves nothing to measure\n\
+             hint: the warm-up counts towards --time-limit, so make it shorter"
+                .to_owned(),
         ));
     }
     Ok(())

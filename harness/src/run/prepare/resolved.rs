@@ -101,7 +101,7 @@ impl ResolvedRun {
         search_path::apply(folders, spec.world);
         let has_folders = !folders.is_empty();
         ResolvedRun::resolve(spec).map_err(|BadUsage(mut message)| {
-            if message.starts_with("read the adapter") {
+            if message.starts_with("cannot read the adapter") {
                 message +=
                     "\nhint: --adapter FILE gives the new path of an adapter file that has moved";
             } else if has_folders && (message.contains("PATH") || message.contains("No such file"))

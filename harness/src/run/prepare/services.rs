@@ -48,7 +48,9 @@ pub(super) fn check_steps(run: &ResolvedRun) -> Result<(), String> {
     let services =
         if description.has_services() { description.services(run.spec.nodes) } else { Vec::new() };
     if services.len() > 1 && run.spec.keep_quorum {
-        return Err("--keep-quorum is for a system with one service\nhint: `spare` exempts a service from faults".to_owned());
+        return Err("--keep-quorum is for a system with one service\n\
+                    hint: `spare` exempts a service from faults"
+            .to_owned());
     }
     for planned in &run.plan {
         let variant = planned.fault.variant();

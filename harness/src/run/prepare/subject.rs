@@ -54,7 +54,7 @@ impl Subject {
     fn read(system: &str, given: &Path, out: &Path) -> Result<Subject, BadUsage> {
         let shown = given.display();
         let path = bundled::adapter(given, out)
-            .map_err(|error| BadUsage(format!("write {shown}: {error}")))?;
+            .map_err(|error| BadUsage(format!("cannot write {shown}: {error}")))?;
         let description = Adapter::read(&path).map_err(|error| BadUsage(error.to_string()))?;
         let implied = description.entry();
         if system != DEFAULT_SYSTEM && entry(system)?.name != implied.name {

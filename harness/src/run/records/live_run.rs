@@ -73,7 +73,7 @@ pub enum NotRunning {
         folder: PathBuf,
     },
     /// `running.json` has invalid content.
-    #[error("read {}: {source}", path.display())]
+    #[error("cannot read {}: {source}", path.display())]
     Unreadable {
         /// The file.
         path: PathBuf,

@@ -129,7 +129,9 @@ impl ProcessControl for Sealed {
             // The tracer has another /proc/self.
             Ok(path) if path.starts_with("/proc/self") => own_process::own_binary(),
             Ok(path) => path,
-            Err(error) => return Err(unsupported(format!("find {}: {error}", name.display()))),
+            Err(error) => {
+                return Err(unsupported(format!("cannot find {}: {error}", name.display())));
+            }
         };
         let arguments = command.argv.iter().map(|argument| argument.clone().into_string());
         let arguments: Result<Vec<String>, _> = arguments.collect();

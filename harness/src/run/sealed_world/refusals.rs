@@ -15,7 +15,9 @@ pub(crate) fn check(spec: &RunSpec, description: &Adapter) -> Result<(), BadUsag
     check_description(description)?;
     if spec.hold {
         return refuse(
-            "does not support --hold, because simulated nodes cannot be reached from outside\nhint: --keep-data keeps their data".to_owned(),
+            "does not support --hold, because simulated nodes cannot be reached from outside\n\
+             hint: --keep-data keeps their data"
+                .to_owned(),
         );
     }
     Ok(())
@@ -32,7 +34,8 @@ pub(super) fn check_visible<'a>(
     });
     let Some(path) = hidden.next() else { return Ok(()) };
     Err(BadUsage(format!(
-        "--world sealed cannot see {}: the simulation has its own files at that path\nhint: move it into the folder of the adapter file",
+        "--world sealed cannot see {}: the simulation has its own files at that path\n\
+         hint: move it into the folder of the adapter file",
         path.display()
     )))
 }

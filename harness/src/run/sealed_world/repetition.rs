@@ -182,7 +182,8 @@ pub(crate) fn warn_of_changes(run: &Path, description: Option<&Path>) {
     }
     if !changes.is_empty() && !run.join(kept_files::FOLDER).exists() {
         output::note(&format!(
-            "hint: this run has no {}/ with its programs; only failed runs keep that folder, and an exported site leaves it out",
+            "hint: this run has no {}/ with its programs; only failed runs keep that folder, and \
+             an exported site leaves it out",
             kept_files::FOLDER
         ));
     }

@@ -30,7 +30,8 @@ pub enum BenchError {
     #[error(transparent)]
     Store(#[from] RunFolderError),
     /// The data folder, or the disk below it, cannot be used.
-    #[error("cannot use {} for data: {source}\nhint: --data must name a folder that can be written to", path.display())]
+    #[error("cannot use {} for data: {source}\n\
+             hint: --data must name a folder that can be written to", path.display())]
     Data {
         /// The folder.
         path: PathBuf,

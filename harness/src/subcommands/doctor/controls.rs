@@ -257,11 +257,10 @@ fn explain(trial: &Trial, reads: Reads, stray: Option<String>) -> Observed {
         hint: hint.to_owned(),
         is_about_disks: hint == FOLDER_HINT && is_built_in,
     };
-    let allowed = || {
-        Observed::OutageOnly {
-        reason: "the workload's consistency model allows the results seen after the data loss, so it may miss lost writes"
+    let allowed = || Observed::OutageOnly {
+        reason: "the workload's consistency model allows the results seen after the data loss, so \
+                 it may miss lost writes"
             .to_owned(),
-    }
     };
     match (reads, stray) {
         (Reads::Different, _) if is_built_in => allowed(),

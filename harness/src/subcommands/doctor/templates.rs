@@ -255,7 +255,8 @@ pub(super) fn control(trial: &Trial) -> Result<Observed, String> {
         commands.iter().map(name).any(is_check) || executor.assertions()?.iter().next().is_some();
     Ok(match complaint.filter(|_| !has_checks) {
         Some(command) => Observed::OfTemplate {
-            sentence: format!("{command} reaches the servers, but exits with 0 without them, so only crashes and health checks are known to be detected"),
+            sentence: format!("{command} reaches the servers, but exits with 0 without them, so \
+                               only crashes and health checks are known to be detected"),
             idle,
         },
         None => Observed::Unnoticed {

@@ -41,7 +41,9 @@ pub(super) fn index(groups: &[Group], left_out: usize) -> String {
         header.hero {
             p.run { "Breakwater" }
             h1 { "Results" }
-            p.summary { "Failed runs that were kept are here with their reports, histories and logs; valid runs with their metrics. The latest run of each suite also has the report of one valid run." }
+            p.summary { "Failed runs that were kept are here with their reports, histories and \
+                         logs; valid runs with their metrics. The latest run of each suite also \
+                         has the report of one valid run." }
             @if left_out > 0 {
                 p.badges { span.badge.bad {
                     (words::counted(left_out as u64, "failed run")) " left out: too large, or missing"

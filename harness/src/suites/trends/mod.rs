@@ -52,8 +52,9 @@ pub(super) fn render<'a>(suite: &str, nights: impl Iterator<Item = Named<'a>>) -
             p.run { a href="index.html" { "All suite runs" } }
             h1 { (title) }
             p.summary {
-                (words::counted(cases.len() as u64, "case")) " in " (words::counted(nights.len() as u64, "night")) ". "
-                "A dot is the median of the samples of one suite run, its bar covers their middle half, and ✕ marks a regression."
+                (words::counted(cases.len() as u64, "case")) " in " (words::counted(nights.len() as u64, "suite run")) ". "
+                "A dot is the median of the samples of one suite run, its bar covers their middle \
+                 half, and ✕ marks a regression."
             }
         }
         section.trends {

@@ -82,7 +82,8 @@ impl Reader {
                 Ok(_) if polled[0].revents() == Some(PollFlags::POLLHUP) => return,
                 Ok(_) | Err(Errno::EINTR) => self.drain(&mut self.target.lock()),
                 Err(errno) => {
-                    self.target.lock().failure = Some(format!("wait for assertions: {errno}"));
+                    self.target.lock().failure =
+                        Some(format!("cannot wait for assertions: {errno}"));
                     return;
                 }
             }
@@ -99,7 +100,7 @@ impl Reader {
             target.bytes += length;
             let file = File::options().create(true).append(true).open(&target.file);
             if let Err(error) = file.and_then(|mut file| file.write_all(&buffer[..length])) {
-                target.failure = Some(format!("write {}: {error}", target.file.display()));
+                target.failure = Some(format!("cannot write {}: {error}", target.file.display()));
             }
         }
     }

@@ -338,7 +338,10 @@ impl Launch {
         self.volumes.iter().try_for_each(Volumes::install)?;
         for file in self.files.iter().filter(|file| file.is_due()) {
             file.write().map_err(|error| {
-                io::Error::new(error.kind(), format!("write {}: {error}", file.path.display()))
+                io::Error::new(
+                    error.kind(),
+                    format!("cannot write {}: {error}", file.path.display()),
+                )
             })?;
         }
         Ok(())

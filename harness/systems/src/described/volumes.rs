@@ -194,7 +194,7 @@ impl Volumes {
             self.create(volume).and_then(|()| volume.create_part()).map_err(|error| {
                 io::Error::new(
                     error.kind(),
-                    format!("create its mount {}: {error}", volume.bind.inside.display()),
+                    format!("cannot create its mount {}: {error}", volume.bind.inside.display()),
                 )
             })?;
         }

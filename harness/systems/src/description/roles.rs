@@ -93,7 +93,11 @@ impl Adapter {
             self.declared_services().iter().filter(|service| !service.is_of_node_section());
         let mut sentences = Vec::from_iter(services.flat_map(|service| self.role(service)));
         if self.setup_timeout().is_some() {
-            sentences.push("the load waits until a program reports `antithesis_setup`; to override: `tests.reports-setup = false`".to_owned());
+            sentences.push(
+                "the load waits until a program reports `antithesis_setup`; to \
+                            override: `tests.reports-setup = false`"
+                    .to_owned(),
+            );
         }
         sentences
     }

@@ -44,7 +44,8 @@ pub(super) fn check(adapter: &Adapter) -> Result<(), Mistake> {
         && files.is_empty()
         && mounts.is_empty()
         && ready.is_none();
-    let reason = "in a file with services, it may contain only `sealed`, `assertions`, `keeps-data` and `start-timeout`";
+    let reason = "in a file with services, it may contain only `sealed`, `assertions`, \
+                  `keeps-data` and `start-timeout`";
     require(is_unused, "node", reason)?;
     clients(adapter)?;
     order(adapter)

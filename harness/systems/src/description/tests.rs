@@ -308,7 +308,9 @@ fn a_version_needs_its_other_programs_and_files() {
         Trial::read(text).unwrap().adapter.version().map_err(|missing| missing.to_string())
     };
     assert_eq!(version("['sh', '{{ here }}/server.sh']").unwrap(), "1.2");
-    assert!(version("['no-such-program']").unwrap_err().starts_with("look for no-such-program"));
+    assert!(
+        version("['no-such-program']").unwrap_err().starts_with("cannot look for no-such-program")
+    );
     assert!(version("['{{ here }}/library.so']").unwrap_err().contains("library.so"));
 }
 

@@ -187,7 +187,7 @@ impl Shared {
         let completion = tokio::select! {
             biased;
             ended = self.execute(&mut record, invocation) => {
-                ended.unwrap_or_else(|error| Completion::fail(invocation, format!("prepare its files: {error}")))
+                ended.unwrap_or_else(|error| Completion::fail(invocation, format!("cannot prepare its files: {error}")))
             }
             () = deadline => {
                 let reason = format!("it did not end within the {:?} of `tests.command-timeout`", self.command_timeout);
@@ -196,7 +196,7 @@ impl Shared {
             _ = is_abandoned.wait_for(|is_abandoned| *is_abandoned) => Completion::info(invocation, "the run was stopped"),
         };
         if let Err(error) = self.append(&record) {
-            tracing::warn!("write {}: {error}", commands::FILE);
+            tracing::warn!("cannot write {}: {error}", commands::FILE);
         }
         completion
     }

@@ -10,7 +10,8 @@ parameters! {
     pub,
     ADDED_GROUPS, "added-groups", "groups that are added while clients write", [0], [1, 4];
     MOVED, "moved", "do all nodes start at new addresses, after a change of members? (0 or 1)", [0], [1];
-    VISITORS, "visitors", "short-lived clients per second, each of which writes once in a new session", [0], [5, 40];
+    VISITORS, "visitors", "short-lived clients per second, each of which writes once in a new \
+                           session", [0], [5, 40];
     VALUE_BYTES, "value-bytes", "bytes that each short-lived client writes", [100], [10_000, 200_000];
     KEPT_LOCKS, "kept-locks", "locks whose holders know one node only", [0], [3];
     IDLE, "idle-connections", "connections to each node whose clients send one byte and then stall", [0], [100];

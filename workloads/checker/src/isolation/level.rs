@@ -58,7 +58,8 @@ levels! {
     ReadAtomic, "read-atomic", [MonotonicAtomicView],
         "A transaction sees all effects of another one or none.";
     Causal, "causal", [ReadAtomic],
-        "A transaction that sees an effect also sees its causes, which include the earlier operations of the same process.";
+        "A transaction that sees an effect also sees its causes, which include the earlier \
+         operations of the same process.";
     UpdateAtomic, "update-atomic", [ReadAtomic],
         "As read-atomic, and no update is lost.";
     Prefix, "prefix", [ReadAtomic],

@@ -95,7 +95,10 @@ impl<'a> EtcdReader<'a> {
         }
         if translation.split > 0 {
             let requests = counted(translation.split, "request");
-            self.notes.push(format!("{requests} with several steps or keys: each is checked by itself, not their atomicity"));
+            self.notes.push(format!(
+                "{requests} with several steps or keys: each is checked by \
+                                     itself, not their atomicity"
+            ));
         }
         self.notes.append(&mut translation.notes);
         for (what, number) in &translation.left_out {

@@ -276,7 +276,9 @@ fn of_operations(
         let mut notes = measurement.figures.notes.clone();
         notes.extend(measurement.load.starvation());
         match notes.as_slice() {
-            [] => "the limit is exceeded only because operations queued in the harness; raise --concurrency".to_owned(),
+            [] => "the limit is exceeded only because operations queued in the harness; raise \
+                   --concurrency"
+                .to_owned(),
             notes => notes.join("; "),
         }
     });

@@ -208,7 +208,8 @@ impl Cluster {
                     self.platform.process().state(node)
             {
                 let hint = format!(
-                    "it has kept exiting for {limit:?}; if it needs another service, let it wait for that service's health check"
+                    "it has kept exiting for {limit:?}; if it needs another service, let it wait \
+                     for that service's health check"
                 );
                 return Err(self.death(node, status, Some(hint)));
             }

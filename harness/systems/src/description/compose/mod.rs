@@ -147,7 +147,7 @@ fn is_json(path: &Path) -> bool {
 }
 
 fn read(path: &Path) -> Result<String, String> {
-    let failed = |error: &dyn std::fmt::Display| format!("read {}: {error}", path.display());
+    let failed = |error: &dyn std::fmt::Display| format!("cannot read {}: {error}", path.display());
     let length = path.metadata().map_err(|error| failed(&error))?.len();
     if length > FILE_BYTES_MAX || !path.is_file() {
         return Err(failed(&"it is too large, or not a file"));
