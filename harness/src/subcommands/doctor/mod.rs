@@ -53,7 +53,7 @@ const CONTROLS: &str = "controls";
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("subject").multiple(true))]
 pub(crate) struct DoctorArgs {
-    /// Try the adapter file in this file
+    /// Try this adapter file
     #[arg(long, value_name = "FILE", group = "subject")]
     adapter: Option<PathBuf>,
     /// Try a built-in system; see `list systems`
