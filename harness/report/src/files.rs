@@ -20,7 +20,7 @@ use crate::{html, junit, node_log};
 #[derive(Debug, Error)]
 pub enum WriteError {
     /// The folder cannot be created.
-    #[error("create folder {}: {source}", path.display())]
+    #[error("cannot create folder {}: {source}", path.display())]
     CreateFolder {
         /// The folder.
         path: PathBuf,
@@ -28,7 +28,7 @@ pub enum WriteError {
         source: io::Error,
     },
     /// The file cannot be written.
-    #[error("write {}: {source}", path.display())]
+    #[error("cannot write {}: {source}", path.display())]
     Write {
         /// The file.
         path: PathBuf,
@@ -36,7 +36,7 @@ pub enum WriteError {
         source: io::Error,
     },
     /// The value cannot be written as JSON.
-    #[error("write {} as JSON: {source}", path.display())]
+    #[error("cannot write {} as JSON: {source}", path.display())]
     Json {
         /// The file.
         path: PathBuf,
@@ -44,7 +44,7 @@ pub enum WriteError {
         source: serde_json::Error,
     },
     /// The results cannot be written as XML.
-    #[error("write {} as XML: {source}", path.display())]
+    #[error("cannot write {} as XML: {source}", path.display())]
     Xml {
         /// The file.
         path: PathBuf,
@@ -52,7 +52,7 @@ pub enum WriteError {
         source: quick_junit::SerializeError,
     },
     /// The link to the latest run cannot be created.
-    #[error("link {} to {}: {source}", link.display(), target.display())]
+    #[error("cannot link {} to {}: {source}", link.display(), target.display())]
     Link {
         /// The link.
         link: PathBuf,
@@ -228,7 +228,10 @@ mod tests {
         fs::write(&file, "").unwrap();
         let error = write_run(&file.join("run"), &fixtures::run(&["none"])).unwrap_err();
         let text = error.to_string();
-        assert!(text.starts_with("create folder ") && text.contains("taken/run: "), "{text}");
+        assert!(
+            text.starts_with("cannot create folder ") && text.contains("taken/run: "),
+            "{text}"
+        );
     }
 
     #[test]
@@ -237,7 +240,7 @@ mod tests {
         let path = root.path().join("results.json");
         fs::create_dir(&path).unwrap();
         let error = write_json(&path, &1).unwrap_err();
-        assert!(error.to_string().starts_with("write "), "{error}");
+        assert!(error.to_string().starts_with("cannot write "), "{error}");
         assert_eq!(fs::read_dir(root.path()).unwrap().count(), 1);
     }
 }

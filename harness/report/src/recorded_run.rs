@@ -21,14 +21,15 @@ pub enum ReadRunError {
     /// There is no `run.json`.
     #[error(
         "{} is not the folder of a run: it has no run.json\n\
-         hint: such as results/latest, results/<workload>-<faults>/<time>-<seed>, or NIGHT/runs/NAME/latest", folder.display()
+         hint: give a folder such as results/latest, results/<workload>-<faults>/<time>-<seed>, \
+         or SUITE-RUN/runs/NAME/latest", folder.display()
     )]
     NotARun {
         /// The folder.
         folder: PathBuf,
     },
     /// A file cannot be opened.
-    #[error("open {}: {source}", path.display())]
+    #[error("cannot open {}: {source}", path.display())]
     Open {
         /// The file.
         path: PathBuf,

@@ -135,7 +135,7 @@ pub(crate) fn evaluate(
         items.push(Item { detail: Some(hint.to_owned()), ..Item::inconclusive(title) });
     }
     if !facts.is_finished {
-        let title = "it ended before it had done its work".to_owned();
+        let title = "the command ended before all its runs were done".to_owned();
         items.push(Item::new(ItemKind::Unfinished, Exit::Unknown, title));
     }
 
@@ -149,8 +149,8 @@ pub(crate) fn evaluate(
     // 9. At least one run must be valid.
     if items.is_empty() && !counts.has_valid_run() {
         let title = match counts.valid == 0 && (counts.masked > 0 || !findings.is_empty()) {
-            true => "accepted failures have left no valid run",
-            false => "no run was judged",
+            true => "there is no valid run, because accepted failures occurred in all runs",
+            false => "no run produced a verdict",
         };
         items.push(Item::inconclusive(title.to_owned()));
     }
@@ -205,7 +205,7 @@ fn notes(
         },
         Note::new("waived", "Waived", untested.waived.iter().cloned().collect()),
         Note::new("no verdict", "Runs without a verdict", counts.describe_inconclusive_runs()),
-        Note::new("controls", "Controls", passed_controls),
+        Note::new("controls", "Negative controls", passed_controls),
         Note::new("commands", "Test commands", observations.test_commands.lines()),
         Note {
             total: assertions.totals(),
@@ -233,6 +233,20 @@ impl Evaluation {
             }
             exit => exit.word(),
         }
+    }
+
+    /// The first sentence of a page, such as `Invalid: 2 findings in 41 runs`.
+    pub(crate) fn verdict_sentence(&self) -> String {
+        let slowdowns =
+            self.failing_items().filter(|it| matches!(it.kind, ItemKind::Regression(_))).count();
+        let found = match (self.failing_findings().count(), slowdowns) {
+            (0, 0) if self.findings.is_empty() => "no findings".to_owned(),
+            (0, 0) => "no new findings".to_owned(),
+            (0, count) => words::counted(count as u64, "worse metric"),
+            (count, _) => words::counted(count as u64, "finding"),
+        };
+        let runs = words::counted(self.counts.runs, "run");
+        format!("{}: {found} in {runs}", words::sentence(self.verdict_word()))
     }
 
     pub(crate) fn failing_items(&self) -> impl Iterator<Item = &Item> {

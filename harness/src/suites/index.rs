@@ -49,10 +49,14 @@ pub(super) fn render(record: &Record, earlier: &[NightRecord]) -> String {
         record.suite,
         &record.started[..10.min(record.started.len())]
     );
+    // The headline also says what limits the verdict, such as a missing baseline.
+    let limits = headline.trim_start_matches(evaluation.verdict_word()).trim_start_matches(", ");
+    let limits = if limits.is_empty() { String::new() } else { format!(" ({limits})") };
+    let subject = format!("suite {}, {started}{limits}", record.suite);
     page(
         &title,
         html! {
-            (evaluation.page_top(&headline, &format!("suite {}, {started}", record.suite), totals(record)))
+            (evaluation.page_top(&evaluation.verdict_sentence(), &subject, totals(record)))
             (matrix(record, &evaluation))
             (coverage::section(record))
             (not_run(record))
@@ -103,7 +107,8 @@ fn figure_texts<'a>(runs: impl Iterator<Item = &'a RunRecord> + Clone) -> [Optio
 fn earlier_release_note<'a>(mut runs: impl Iterator<Item = &'a RunRecord>) -> Markup {
     html! {
         @if runs.any(|run| run.figures.is_none() && run.availability.is_some()) {
-            p.note { "* By the definitions of an earlier release, and not comparable with today's figures." }
+            p.note { "* Computed with the definitions of an earlier release, so not comparable \
+                      with current metrics." }
         }
     }
 }
@@ -159,8 +164,9 @@ fn matrix(record: &Record, evaluation: &Evaluation) -> Markup {
             }
             (left_out(rows.len(), ROWS_MAX, "row"))
             p.note {
-                "A cell: the worst verdict, how many seeds were run, the share of due operations \
-                that were served, and the worst p99 latency, failover and recovery of any run."
+                "Each cell shows the worst verdict, how many seeds were run, the share of \
+                 scheduled operations that were served, and the worst p99 latency, failover and \
+                 recovery of any run."
             }
             (earlier_release_note(record.runs.iter()))
         }

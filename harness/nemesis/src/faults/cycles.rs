@@ -102,7 +102,7 @@ impl Fault for Cycles {
         let background = match background {
             Ok(background) => background,
             Err(error) => {
-                let reason = format!("start a thread: {error}");
+                let reason = format!("cannot start a thread: {error}");
                 let fault = ActiveCycles { cycles: self.clone(), nodes, background: None };
                 return Ok(Installed::new(
                     fault,
@@ -264,7 +264,7 @@ impl Worker {
                 *self.done.rounds.entry(node).or_default() += 1;
             }
             Ok(state) => self.done.problem(format!("{node} is {state:?}")),
-            Err(error) => self.done.problem(format!("start {node}: {error}")),
+            Err(error) => self.done.problem(format!("cannot start {node}: {error}")),
         }
     }
 }
@@ -285,7 +285,7 @@ impl ActiveFault for ActiveCycles {
         let done = self.background.and_then(Background::stop);
         let mut problems = match &done {
             Some(done) => done.problems.clone(),
-            None => vec!["the thread that restarted the nodes ended by itself".to_owned()],
+            None => vec!["the thread that restarted the nodes exited unexpectedly".to_owned()],
         };
         for &node in &self.nodes {
             let state = match context.platform.process().state(node) {
@@ -296,7 +296,7 @@ impl ActiveFault for ActiveCycles {
                 Ok(ProcessState::Running { .. }) => {}
                 Ok(state) => problems.push(format!("{node} is {state:?}")),
                 Err(error) => {
-                    let reason = format!("bring {node} back: {error}");
+                    let reason = format!("cannot restart {node}: {error}");
                     record.heal_failure = Some(reason.clone());
                     problems.push(reason);
                 }

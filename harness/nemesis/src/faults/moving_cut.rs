@@ -53,7 +53,7 @@ pub(super) fn install_moving_cut(
             let fault = MovingCut { stop, claim, touched, dropped_before, progress };
             Ok(Installed::new(fault, seen, quorum_left))
         }
-        Err(error) => Err(Skipped::new(format!("start a thread: {error}"))),
+        Err(error) => Err(Skipped::new(format!("cannot start a thread: {error}"))),
     }
 }
 
@@ -82,7 +82,7 @@ impl Mover {
             match changed {
                 Ok(()) => progress.steps += 1,
                 Err(error) => {
-                    progress.problem = Some(format!("cut other links: {error}"));
+                    progress.problem = Some(format!("cannot cut other links: {error}"));
                     return;
                 }
             }

@@ -154,7 +154,7 @@ impl ActiveFault for ActiveOnLinks {
         record.healed_time = Some(context.now());
         let evidence = json!({ "meanwhile": counts });
         if let Err(error) = healed {
-            let reason = format!("heal the links: {error}");
+            let reason = format!("cannot heal the links: {error}");
             record.heal_failure = Some(reason.clone());
             return Observation::Unconfirmed { reason, evidence };
         }
@@ -206,7 +206,7 @@ impl LinkProbes<'_> {
             .claim
             .fabric()
             .measure(&self.links, train)
-            .map_err(|error: PlatformError| format!("probe the links: {error}"))?;
+            .map_err(|error: PlatformError| format!("cannot probe the links: {error}"))?;
         self.evidence["measured"] = json!(Pooled::of(&measured));
         if self.links.len() == 1 {
             self.evidence["links"] = json!(measured);
@@ -274,7 +274,7 @@ impl Counts {
         }
     }
 
-    /// The counts in words: `812 packets met it: 79 lost`.
+    /// The counts in words: `812 packets affected: 79 lost`.
     fn words(&self) -> String {
         let LinkCounters {
             packets,
@@ -309,9 +309,9 @@ impl Counts {
         }
         let packets = counted(packets, "packet");
         if parts.is_empty() {
-            format!("{packets} met it")
+            format!("{packets} affected")
         } else {
-            format!("{packets} met it: {}", parts.join(", "))
+            format!("{packets} affected: {}", parts.join(", "))
         }
     }
 }
@@ -377,8 +377,8 @@ mod tests {
     #[test]
     fn counts_say_only_what_happened() {
         let mut counts = Counts::default();
-        assert_eq!(counts.words(), "0 packets met it");
+        assert_eq!(counts.words(), "0 packets affected");
         counts.carried = LinkCounters { packets: 9, lost: 2, ..LinkCounters::default() };
-        assert_eq!(counts.words(), "9 packets met it: 2 lost");
+        assert_eq!(counts.words(), "9 packets affected: 2 lost");
     }
 }

@@ -96,7 +96,7 @@ impl Fault for Slow {
         let (background, seen) = match background {
             Ok(background) => (Some(background), seen),
             Err(error) => {
-                let reason = format!("start a thread: {error}");
+                let reason = format!("cannot start a thread: {error}");
                 (None, Observation::Unconfirmed { reason, evidence: json!({}) })
             }
         };
@@ -116,7 +116,7 @@ impl Slow {
                     before.insert(node, (pid, cpu::time_of_process(pid), Instant::now()));
                 }
                 Ok(state) => done.problem(format!("{node} is {state:?}")),
-                Err(error) => done.problem(format!("stop {node}: {error}")),
+                Err(error) => done.problem(format!("cannot stop {node}: {error}")),
             }
         }
         stop.wait(Duration::from_millis(self.stopped_ms));
@@ -171,7 +171,7 @@ impl Tally {
             let late_ms = LATE_COUNT_MAX.as_millis() as u64 * stops.stops;
             if stops.used_while_stopped_ms > late_ms {
                 let used = stops.used_while_stopped_ms;
-                problems.push(format!("{node} used {used} ms of a processor while it was stopped"));
+                problems.push(format!("{node} used {used} ms of CPU time while it was stopped"));
             }
         }
         if !problems.is_empty() {
@@ -220,7 +220,7 @@ impl ActiveFault for ActiveSlow {
                 done.seen("in all stopped")
             }
             None => Observation::Unconfirmed {
-                reason: "the thread that slowed the nodes ended by itself".to_owned(),
+                reason: "the thread that slowed the nodes exited unexpectedly".to_owned(),
                 evidence: json!({}),
             },
         }

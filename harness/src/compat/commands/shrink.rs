@@ -41,7 +41,7 @@ pub struct ShrinkArgs {
 pub enum ShrinkError {
     /// The run is not invalid.
     #[error(
-        "{} is not invalid: there is nothing to shrink\nhint: `{} replay` runs it again",
+        "{} is not an invalid run, so there is nothing to shrink\nhint: `{} replay` runs it again",
         .0.display(),
         program::command()
     )]
@@ -56,7 +56,7 @@ pub enum ShrinkError {
     #[error(transparent)]
     Write(#[from] WriteError),
     /// A candidate cannot be started.
-    #[error("make a run: {0}")]
+    #[error("cannot start a run: {0}")]
     Run(#[from] io::Error),
 }
 

@@ -63,6 +63,8 @@ pub(super) struct Halted;
 pub(super) struct Checklist {
     passed: u64,
     failed: Vec<String>,
+    /// The optional parts that the adapter file does not have.
+    unset: Vec<String>,
     stderr: Option<CapturedStderr>,
     stop: Option<Stop>,
     /// The cluster on which parts are being tried.
@@ -142,6 +144,19 @@ impl Checklist {
         print_entry("absent", part, benefit);
     }
 
+    /// Remembers an optional part that the adapter file lacks, for [`Checklist::print_optional`].
+    pub(super) fn optional(&mut self, part: &str) {
+        self.unset.push(part.to_owned());
+    }
+
+    /// Names all optional parts that the adapter file lacks, in one line.
+    pub(super) fn print_optional(&self) {
+        if !self.unset.is_empty() {
+            let parts = self.unset.join(", ");
+            self.absent("optional parts", &format!("{parts}; see docs/reference/description.md"));
+        }
+    }
+
     /// Names a part that cannot be tried here, with the reason.
     pub(super) fn untried(&self, part: &str, reason: &str) {
         print_entry("skip  ", part, reason);
@@ -160,7 +175,7 @@ impl Checklist {
         if !self.failed.is_empty() {
             (Verdict::Invalid, format!("failed: {}", self.failed.join(", ")))
         } else if self.is_stopped() {
-            (Verdict::Unknown, "stopped before all parts were tried".to_owned())
+            (Verdict::Unknown, "stopped before all parts were tested".to_owned())
         } else {
             (
                 Verdict::Valid,

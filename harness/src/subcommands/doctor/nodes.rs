@@ -30,7 +30,7 @@ pub(super) fn check_digest(checklist: &mut Checklist, trial: &Trial) {
     let tells_state =
         || trial.block_on(trial.system.replica(addresses[&trial.first_served()])).is_some();
     if !trial.description.has_digest() && !tells_state() {
-        return checklist.absent("replica.digest", "would let every run compare the replicas");
+        return checklist.optional("replica.digest");
     }
     if addresses.len() == 1 {
         return checklist.untried("replica.digest", "needs --nodes 2");
@@ -58,7 +58,7 @@ fn compare_replicas(trial: &Trial) -> Result<String, Failure> {
     }
     let check = trial
         .block_on(replicas::check(trial.system.as_ref(), &addresses))
-        .ok_or_else(|| Failure::new("no node tells its position and digest"))?;
+        .ok_or_else(|| Failure::new("no node reports its position and digest"))?;
     let hint = match check.verdict {
         Verdict::Valid => return Ok(check.summary),
         Verdict::Invalid if told.is_empty() => {
@@ -66,11 +66,11 @@ fn compare_replicas(trial: &Trial) -> Result<String, Failure> {
         }
         Verdict::Invalid => {
             "the replicas differ without any fault. That is a defect of the system, unless the \
-             digest covers something that each node has of its own, such as its name or a time"
+             digest covers something specific to each node, such as its name or a time"
         }
         _ => {
-            "the nodes do not reach one position without any fault. Either a replica does not catch \
-             up, or each node counts positions of its own"
+            "the nodes do not reach the same position, even without faults. Either a replica does \
+             not catch up, or each node counts positions differently"
         }
     };
     let errors = trial.logged_errors();
@@ -83,7 +83,7 @@ fn compare_replicas(trial: &Trial) -> Result<String, Failure> {
 /// A run confirms an upgrade by the versions that the nodes report, or else by their programs.
 pub(super) fn check_running_version(checklist: &mut Checklist, trial: &Trial) {
     if trial.description.upgrade_program().is_none() && !trial.description.has_node_image() {
-        return checklist.absent("upgrade", "would allow --upgrade-to");
+        return checklist.optional("upgrade");
     }
     let node = trial.first_served();
     match trial.block_on(trial.system.running_version(trial.cluster.address(node))) {
@@ -93,7 +93,7 @@ pub(super) fn check_running_version(checklist: &mut Checklist, trial: &Trial) {
                 .hint("it must exit with 0, and print text that `version.pattern` matches");
             checklist.fail("version.running", failure);
         }
-        None => checklist.absent("version.running", "would confirm an upgrade by the version"),
+        None => checklist.optional("version.running"),
     }
 }
 
@@ -137,11 +137,12 @@ pub(super) fn shutdown(trial: &Trial) -> Result<String, Failure> {
     let failure = if status == KILLED {
         Failure::new(format!("{node} did not end within {SHUTDOWN_TIMEOUT:?} after SIGTERM")).hint(
             "the server ignores the signal or hangs in its shutdown, or a script has started it \
-                 without `exec` and keeps the signal from it",
+             without `exec` and does not forward the signal",
         )
     } else {
-        Failure::new(format!("{node} ended with status {status} after SIGTERM"))
-            .hint(format!("if that is its orderly shutdown: `shutdown = {status}` in [exits]"))
+        Failure::new(format!("{node} ended with status {status} after SIGTERM")).hint(format!(
+            "if that is its normal exit status, set `shutdown = {status}` in [exits]"
+        ))
     };
     if ![0, TERMINATED, trial.control.shutdown_status()].contains(&status) {
         return Err(trial.with_log(failure, node));
@@ -164,7 +165,7 @@ fn start_again(trial: &Trial, node: NodeId) -> Result<(), Failure> {
 pub(super) fn check_own_faults(checklist: &mut Checklist, trial: &Trial) -> Result<(), Halted> {
     let faults = trial.system.own_faults();
     if faults.is_empty() {
-        checklist.absent("fault", "would allow the fault command");
+        checklist.optional("fault");
     }
     for fault in faults {
         checklist.check(&format!("fault {}", fault.name), || {
@@ -177,7 +178,8 @@ pub(super) fn check_own_faults(checklist: &mut Checklist, trial: &Trial) -> Resu
                         .run_command(&fault.name, nodes.next().expect("a cycle has no end"))
                 };
                 let output = trial.retry(CATCH_UP_TIMEOUT, give).map_err(|reason| {
-                    Failure::new(reason).hint("it must succeed for some node of a healthy cluster")
+                    Failure::new(reason)
+                        .hint("the command must succeed for some node of a healthy cluster")
                 })?;
                 return trial.await_all().map(|()| output);
             };
@@ -213,14 +215,15 @@ pub(super) fn list_agreement_rules(checklist: &mut Checklist, mut checks: Vec<Ch
         let lines = anomalies.iter().flat_map(|anomaly| anomaly.explanation.clone());
         let text = Vec::from_iter([summary].into_iter().chain(lines)).join("\n");
         // No other part depends on a rule.
-        let _ = checklist.check(&format!("logs.{}", name.replacen(' ', ".", 1)), || match verdict {
-            Verdict::Valid => Ok(text),
-            Verdict::Unknown => Err(Failure::new(text).hint(&reason.unwrap_or_default())),
-            Verdict::Invalid => Err(Failure::new(text).hint(
-                "if the nodes are right, the key needs a further group, such as `(?<key_shard>...)`, or the \
-                 pattern lacks a group `value`",
-            )),
-        });
+        let _ =
+            checklist.check(&format!("logs.{}", name.replacen(' ', ".", 1)), || match verdict {
+                Verdict::Valid => Ok(text),
+                Verdict::Unknown => Err(Failure::new(text).hint(&reason.unwrap_or_default())),
+                Verdict::Invalid => Err(Failure::new(text).hint(
+                    "if the nodes are correct, the key needs a further group, such as \
+                 `(?<key_shard>...)`, or the pattern lacks a group `value`",
+                )),
+            });
     }
 }
 

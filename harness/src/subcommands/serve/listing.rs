@@ -110,7 +110,7 @@ fn read(root: &Path, folder: &Path) -> Option<Listed> {
 impl Listed {
     /// The outcome in a word: `valid`, `invalid`, ...
     pub(super) fn word(&self) -> &'static str {
-        self.ended.as_ref().map_or("not judged", |ended| {
+        self.ended.as_ref().map_or("not checked", |ended| {
             report::exit_code::Exit::from_code(ended.exit_code).word()
         })
     }
@@ -189,7 +189,7 @@ pub(super) mod tests {
         for _ in 0..2 {
             let runs = listing.read(root.path());
             assert_eq!(runs.len(), 1);
-            assert_eq!((runs[0].path.as_str(), runs[0].word()), ("a", "not judged"));
+            assert_eq!((runs[0].path.as_str(), runs[0].word()), ("a", "not checked"));
         }
     }
 }

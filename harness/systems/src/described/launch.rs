@@ -338,7 +338,10 @@ impl Launch {
         self.volumes.iter().try_for_each(Volumes::install)?;
         for file in self.files.iter().filter(|file| file.is_due()) {
             file.write().map_err(|error| {
-                io::Error::new(error.kind(), format!("write {}: {error}", file.path.display()))
+                io::Error::new(
+                    error.kind(),
+                    format!("cannot write {}: {error}", file.path.display()),
+                )
             })?;
         }
         Ok(())
@@ -368,7 +371,7 @@ impl NodeFile {
         }
         if Container::is_of_kernel(&inside) {
             let path = inside.display();
-            return Err(io::Error::other(format!("node.files: {path} is no path of the image")));
+            return Err(io::Error::other(format!("node.files: {path} is not a path in the image")));
         }
         let path = std::path::absolute(texts.join(stage.container.files.len().to_string()))?;
         let mut added = AddedFile::new(&stage.image, inside, path.clone());

@@ -298,7 +298,7 @@ fn variables_are_defined_in_order_and_their_mistakes_are_named() {
     assert_eq!(trial.start(&*trial.system(""), false)[1], r#"{"z":null,"b":"<"}"#);
     refused(&with("a = 'z'\nz = '1'"), &["variables.a", "only the variables above it"]);
     refused(&with("a = 'ip'"), &["variables.a", "unknown variable `ip`"]);
-    refused(&with("a = '1'\ndata = '1'"), &["variables.data", "the harness defines"]);
+    refused(&with("a = '1'\ndata = '1'"), &["variables.data", "the harness already defines"]);
 }
 
 #[test]
@@ -308,7 +308,9 @@ fn a_version_needs_its_other_programs_and_files() {
         Trial::read(text).unwrap().adapter.version().map_err(|missing| missing.to_string())
     };
     assert_eq!(version("['sh', '{{ here }}/server.sh']").unwrap(), "1.2");
-    assert!(version("['no-such-program']").unwrap_err().starts_with("look for no-such-program"));
+    assert!(
+        version("['no-such-program']").unwrap_err().starts_with("cannot look for no-such-program")
+    );
     assert!(version("['{{ here }}/library.so']").unwrap_err().contains("library.so"));
 }
 
