@@ -153,13 +153,13 @@ impl Coverage {
         self.counts = FaultCounts::default();
     }
 
-    /// Such as `400 were due, of which 3 were skipped and 9 missed their event; 41 changes of the leader`.
+    /// Such as `400 were scheduled, of which 3 were skipped and 9 waited for an event that never came`.
     pub(super) fn totals(&self) -> Option<String> {
         let [due, skipped, missed] =
             [self.counts.due, self.counts.skipped, self.counts.missed_events].map(words::count);
         let changes = self
             .has_seen_leader
-            .then(|| format!("; {} of the leader", words::counted(self.elections, "change")));
+            .then(|| format!("; {}", words::counted(self.elections, "leader change")));
         let were = if self.counts.skipped == 1 { "was" } else { "were" };
         let unconfirmed = match self.counts.unconfirmed {
             0 => String::new(),
@@ -167,7 +167,7 @@ impl Coverage {
         };
         (self.counts.due > 0).then(|| {
             format!(
-                "{due} were due, of which {skipped} {were} skipped{unconfirmed} and {missed} missed their event{}",
+                "{due} were scheduled, of which {skipped} {were} skipped{unconfirmed} and {missed} waited for an event that never came{}",
                 changes.unwrap_or_default()
             )
         })

@@ -119,7 +119,7 @@ fn run_phases(
     // A shard may have used its budget before it was stopped, and a budget of 0 s only explains.
     let needs_runs = runs_before == 0 || hunt.shard.is_none() && !budget.search.is_zero();
     if is_idle && needs_runs && evaluation.failing_findings().next().is_none() {
-        output::note("no run fits into the budget\nhint: a larger --budget");
+        output::note("no run fits into the budget\nhint: raise --budget");
     }
     let stays_unfinished =
         hunt.shard.is_none() && is_idle && runs_before > 0 && (needs_runs || was_unfinished);

@@ -35,7 +35,7 @@ pub(crate) fn merge(
         let alone = state.evaluate();
         if !alone.has_conclusive_run() {
             merged.problems.push(format!(
-                "{} has judged no run: {}",
+                "{} has no run with a verdict: {}",
                 part.name(),
                 alone.verdict_word()
             ));

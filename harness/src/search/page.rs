@@ -6,7 +6,7 @@ use report::words;
 
 use super::coverage::Gap;
 use super::function_coverage::FunctionCoverage;
-use super::state::{State, verdict_words};
+use super::state::{State};
 use super::untried;
 use crate::evaluation::Evaluation;
 use crate::render::page::page;
@@ -21,18 +21,15 @@ const NAMES_MAX: usize = 8_000;
 pub(super) fn render(state: &State, evaluation: &Evaluation, has_ended: bool) -> String {
     let gaps = &state.gaps();
     let news = state.curve();
-    let headline = match evaluation.failing_findings().count() {
-        0 => words::sentence(verdict_words(evaluation)),
-        count => words::counted(count as u64, "finding"),
-    };
-    let title = format!("{headline} in {}", state.system);
+    let headline = evaluation.verdict_sentence();
+    let title = format!("{headline} of {}", state.system);
     let most = news.iter().max().unwrap_or(&0);
     let totals = html! { p { "Runs: " (state.effort(&evaluation.counts)) "." } };
     let body = html! {
         (evaluation.page_top(&headline, &format!("search of {}", state.system), totals))
         section #progress {
-            h2 { "New behaviours over time" }
-            p { "The number of log lines, functions and other things that a run showed for the first time." }
+            h2 { "New coverage over time" }
+            p { "The number of kinds of log line, functions and error messages that appeared for the first time, in each part of the search." }
             table { tbody { @for (part, new) in (1..).zip(news) {
                 tr {
                     th scope="row" { "up to " (100 * part / news.len()) " %" }
@@ -65,8 +62,8 @@ fn functions(coverage: &FunctionCoverage) -> Markup {
         section #functions {
             h2 { "Code that no run reached " span.muted { "functions: " (totals) } }
             p {
-                "Sealed runs watch the functions of the nodes' programs, without the standard libraries. "
-                a href=(FUNCTIONS) { (FUNCTIONS) } " has each with the number of runs that called it."
+                "Simulated runs record which functions of the nodes are called, except for those of standard libraries. "
+                a href=(FUNCTIONS) { (FUNCTIONS) } " lists each function with the number of runs that called it."
             }
             div.scroll tabindex="0" role="region" aria-label="modules" { table {
                 thead { tr { th { "module" } th { "reached" } th { "not reached" } } }
@@ -96,7 +93,7 @@ fn gap(gap: &Gap<'_>) -> Markup {
         tr {
             th scope="row" { (gap.fault) }
             @if let Some(reason) = &gap.never_acted {
-                td colspan="2" { strong { @if reason.is_empty() { "never tried" } @else { "never acted" } } " " (reason) }
+                td colspan="2" { strong { @if reason.is_empty() { "never tried" } @else { "never took effect" } } " " (reason) }
             } @else {
                 td { (gap.workloads.join(", ")) }
                 td { (gap.events.join(", ")) }

@@ -78,7 +78,7 @@ pub(super) fn fit_to(machine: &Machine, plan: &mut Plan, untested: &mut Untested
         if let Some(lack) = machine.missing_for_run(tried, &system).filter(|_| plan.world.is_none())
         {
             output::note(&format!(
-                "warning: no run is {}: {}\nhint: {}",
+                "warning: the search cannot use --world {}: {}\nhint: {}",
                 tried.world, lack.reason, lack.remedy
             ));
             plan.world = Some(other);
@@ -135,7 +135,7 @@ pub(super) fn run(
     if sealed.is_spoilt_by_its_world(&first) {
         let reason = &sealed.summary;
         output::note(&format!(
-            "the system does not work in a sealed world, so all runs are real: {reason}\n\
+            "the system does not work under simulation, so all runs are real: {reason}\n\
              hint: `sealed = \"REASON\"` in [node] skips this test; the run was\n{}",
             sealed.command
         ));

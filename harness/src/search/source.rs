@@ -303,7 +303,7 @@ impl<'a> Hunt<'a> {
             && self.shard.is_none()
             && self.search.gives_up_sealed_world(&started.trial, has_broken)
         {
-            output::note("sealed runs fail; all further runs are real");
+            output::note("the harness fails in simulated runs, so all further runs are real");
         }
         for counts in run.results.iter().flat_map(|results| &results.operations) {
             self.state.operations += counts.invoked;
@@ -319,7 +319,7 @@ impl<'a> Hunt<'a> {
             self.learn_behaviour(folder, started, outcome);
         }
         if self.errors_in_a_row == ERRORS_MAX {
-            output::note(&format!("the search ends: {ERRORS_MAX} runs in a row failed"));
+            output::note(&format!("the search ends: {ERRORS_MAX} runs in a row could not be completed"));
         }
     }
 

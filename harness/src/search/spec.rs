@@ -35,7 +35,7 @@ pub struct HuntSpec {
     /// Duration of each run, without its waits for recoveries; with 0s it depends on the system
     #[arg(long, default_value = "0s", value_parser = duration, value_name = "TIME")]
     pub time_limit: Duration,
-    /// Make all runs in this world [default: both, if the system works in a sealed world]
+    /// Use only real or only simulated runs [default: both, if the system works under simulation]
     #[arg(long, value_enum)]
     pub world: Option<World>,
     /// Number of runs at the same time; 0 for as many as fit on the cores
@@ -50,7 +50,7 @@ pub struct HuntSpec {
     /// Folder for results
     #[arg(long, default_value = "results", value_name = "FOLDER")]
     pub out: PathBuf,
-    /// TOML file that describes your system; see docs/reference/description.md
+    /// Adapter file (TOML) for your system; see docs/reference/description.md
     #[arg(long, value_name = "FILE")]
     pub adapter: Option<PathBuf>,
     /// Settings that all runs have, NAME=VALUE separated by commas; the other settings are random

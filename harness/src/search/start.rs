@@ -246,7 +246,7 @@ fn leave_out_triggers(
             report.remarks.extend(entry.not_tested());
             report
                 .remarks
-                .extend((!gone.is_empty()).then(|| format!("no run has {}", gone.join(", "))));
+                .extend((!gone.is_empty()).then(|| format!("this search does not use {}", gone.join(", "))));
             applying.push(position);
         }
         state.campaign.journal.entry_reports.push(report);
@@ -316,7 +316,7 @@ fn continued(folder: &Path, spec: &HuntSpec) -> Result<(Subject, State), BadUsag
     let scope = spec.scope.or(&state.scope);
     if spec.budget.is_zero() && scope != state.scope {
         return Err(BadUsage(
-            "--budget 0s makes no runs, so it cannot test other programs, workloads or faults\n\
+            "--budget 0s starts no runs, so it cannot test other programs, workloads or faults\n\
              hint: a larger --budget"
                 .to_owned(),
         ));

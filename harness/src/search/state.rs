@@ -172,7 +172,7 @@ impl State {
         let path = folder.join(FILE);
         State::read_file(folder).map_err(|reason| {
             BadUsage(format!(
-                "read {}: {reason}\nhint: --continue needs the folder of a search, such as \
+                "cannot read {}: {reason}\nhint: --continue needs the folder of a search, such as \
                 results/hunt/<date>",
                 path.display()
             ))
@@ -194,7 +194,7 @@ impl State {
         }
         let bytes = std::fs::read(folder.join(FILE))?;
         let mut state: State = serde_json::from_slice(&bytes)?;
-        anyhow::ensure!(state.format == FORMAT, "its format {} is not known", state.format);
+        anyhow::ensure!(state.format == FORMAT, "this release does not know the format {}", state.format);
         if serde_json::from_slice::<Shape>(&bytes)?.campaign.is_none() {
             state.campaign =
                 serde_json::from_slice::<CampaignJson>(&bytes)?.into_campaign(folder)?;
@@ -234,15 +234,15 @@ impl State {
         parts
     }
 
-    /// Such as `40 in 5 min, of which 1 unknown and 0 could not be made; 900 simulated clusters`.
+    /// Such as `40 in 5 min, of which 1 inconclusive and 0 could not be started; 900 simulated clusters`.
     pub(super) fn effort(&self, counts: &RunCounts) -> String {
         let time = words::duration((self.campaign.seconds * 1e9) as u64);
         let [runs, unknown, failed] =
             [counts.runs, counts.unknown, counts.errors].map(words::count);
         let mut runs =
-            format!("{runs} in {time}, of which {unknown} unknown and {failed} could not be made");
+            format!("{runs} in {time}, of which {unknown} inconclusive and {failed} could not be started");
         if counts.experiments > 0 {
-            runs += &format!("; {} on findings", words::counted(counts.experiments, "experiment"));
+            runs += &format!("; {} to find the triggers of findings", words::counted(counts.experiments, "experiment"));
         }
         match self.simulated {
             0 => runs,

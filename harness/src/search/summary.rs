@@ -59,13 +59,13 @@ fn totals(state: &State, evaluation: &Evaluation) -> impl Iterator<Item = (&'sta
     let mut behaviours = words::count(corpus.behaviours.len() as u64);
     if let Some(seconds) = state.last_novelty() {
         let time = words::duration((seconds * 1e9) as u64);
-        behaviours += &format!("; the search last saw something new after {time}");
+        behaviours += &format!(" distinct states; the last new one appeared after {time}");
     }
     let all = [
         ("runs", Some(state.effort(&evaluation.counts))),
         ("operations", operations),
         ("faults", corpus.coverage.totals()),
-        ("behaviours", Some(behaviours)),
+        ("coverage", Some(behaviours)),
         ("times", corpus.measured.words()),
         ("functions", corpus.function_coverage.totals()),
         ("injection", corpus.sites.totals()),

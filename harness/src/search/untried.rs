@@ -41,8 +41,8 @@ pub(super) fn sentences(state: &State, evaluation: &Evaluation, gaps: &[Gap<'_>]
     let has_installed = without_event(INSTALLATION).count() < acted.len();
 
     let mut sentences: Vec<String> = [
-        list("faults that never acted", never.iter().map(|gap| gap.fault.to_owned())),
-        list("workloads that met no fault", idle.iter().map(ToString::to_string)),
+        list("faults that never took effect", never.iter().map(|gap| gap.fault.to_owned())),
+        list("workloads that never ran under a fault", idle.iter().map(ToString::to_string)),
         list("faults and workloads never combined", with_workloads),
         list("faults never active at the same time", with_faults),
         list("faults at injection points and workloads never combined", of_windows),
@@ -56,20 +56,20 @@ pub(super) fn sentences(state: &State, evaluation: &Evaluation, gaps: &[Gap<'_>]
     .flatten()
     .collect();
     sentences.push(match coverage.longest_outage {
-        0 => "outages: no node was away".to_owned(),
+        0 => "outages: no node was ever down or cut off".to_owned(),
         longest => format!("outages longer than {}", words::duration(longest)),
     });
     sentences.push(match coverage.elections {
         _ if !coverage.has_seen_leader && evaluation.counts.runs > 0 => {
-            "a change of the leader: no node said that it leads".to_owned()
+            "leader changes: no node reported that it was the leader".to_owned()
         }
-        0 => "a change of the leader: it never changed".to_owned(),
-        changes => format!("more than {} of the leader", words::counted(changes, "change")),
+        0 => "leader changes: the leader never changed".to_owned(),
+        changes => format!("more than {}", words::counted(changes, "leader change")),
     });
     sentences
 }
 
-/// Such as `faults that never acted (8): loss, wipe, ...`; none without names.
+/// Such as `faults that never took effect (8): loss, wipe, ...`; none without names.
 fn list(what: &str, names: impl Iterator<Item = String>) -> Option<String> {
     let names: Vec<String> = names.collect();
     // From all over the list, because it is sorted.
@@ -83,7 +83,7 @@ fn list(what: &str, names: impl Iterator<Item = String>) -> Option<String> {
 /// None if every injection point has had every fault.
 fn windows(progress: &[Progress]) -> Option<String> {
     if progress.is_empty() {
-        return Some("faults at injection points: only sealed runs find such points".to_owned());
+        return Some("faults at injection points: only simulated runs find such points".to_owned());
     }
     let part = |progress: &Progress| {
         let [left, all] =

@@ -150,7 +150,7 @@ fn a_search_ends_although_a_run_hangs() {
     search.await_stderr("did not finish in time, and is aborted");
     let ended = search.wait();
     assert!(
-        ended.stdout.contains("of which 0 unknown and 1 could not be made"),
+        ended.stdout.contains("of which 0 inconclusive and 1 could not be started"),
         "{}",
         ended.stdout
     );

@@ -327,7 +327,7 @@ fn a_slow_failover_is_no_finding() {
 
     let search = project.night("results/hunt").display().to_string();
     let untested = project.expect(254, "hunt --budget 0s --faults pause --continue", &[&search]);
-    assert_has(&untested.stderr, &["--budget 0s makes no runs"]);
+    assert_has(&untested.stderr, &["--budget 0s starts no runs"]);
 
     project.edit("store.py", "sleep(40)", "sleep(1e6)");
     let hung =

@@ -451,7 +451,7 @@ fn a_search_is_continued() {
     assert!(before > 0 && runs() > before, "{}", second.stderr);
     let told = format!("runs        {} in ", runs());
     assert!(second.stdout.contains(&told), "{}", second.stdout);
-    assert!(second.stdout.contains(" and 0 could not be made"), "{}", second.stdout);
+    assert!(second.stdout.contains(" and 0 could not be started"), "{}", second.stdout);
     assert!(fs::read_to_string(folder.join("index.html")).is_ok_and(|it| it.contains(" in etcd")));
     dir.run(&["hunt", "--continue", "results"]).assert_code(254);
 }
