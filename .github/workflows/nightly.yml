@@ -1,4 +1,4 @@
-# docs/guides/ci.md has the settings that the repository needs.
+# docs/guides/nightly-suite.md has the settings that the repository needs.
 name: nightly
 
 on:

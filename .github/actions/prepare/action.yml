@@ -19,7 +19,7 @@ runs:
       shell: bash
       run: .ci/setup --runner
 
-    # One cache for each job, with dependencies only. RocksDB takes most of a first build.
+    # One cache for each job, with dependencies only. RocksDB alone takes a fifth of a first build.
     - uses: Swatinem/rust-cache@6323deb102c322ba6fcbdcafc7e3dddab59af2b6 # v2.9.2
       with:
         cache-on-failure: true
