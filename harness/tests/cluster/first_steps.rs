@@ -112,6 +112,8 @@ const SHORTCUTS: &[Shortcut] = &[
         options: "--nodes 3 --interval 5s --fail-fast",
         has_any_verdict: false,
     },
+    // The tests of suites run real cases.
+    Shortcut { marker: " suite nightly ", options: "--list", has_any_verdict: false },
     // One fault, under which a majority answers.
     Shortcut {
         marker: "cargo run -p harness ",
