@@ -38,7 +38,7 @@ pub(super) const MACHINE: &str = "a run in real time depends on the machine";
 
 /// The same cause, for a slowdown that is too large to ignore; see [`Series::is_clearly_worse_than`].
 pub(super) const CLEAR_SLOWDOWN: &str =
-    "a clear slowdown, but the machine or the seed may be the cause";
+    "the machine or the seed may have caused this clear slowdown";
 
 /// The circumstances under which two series are compared.
 #[derive(Debug, Clone, Copy, Default)]

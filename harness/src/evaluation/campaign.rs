@@ -125,6 +125,10 @@ impl Campaign {
                 return;
             };
             let folder = merged.join(folder);
+            // A full disk may have left the files out. No link or `replay` command may point there then.
+            if !folder.exists() {
+                run.folder = None;
+            }
             // The paths in the command of a run that was made in a container exist only in that image.
             if report::recorded_run::info(&folder)
                 .is_ok_and(|info| recorded_images::has_harness_image(&info))

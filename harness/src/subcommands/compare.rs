@@ -16,7 +16,7 @@ use crate::suites::archive::figures_of;
 pub(crate) struct CompareSpec {
     #[command(flatten)]
     pub(crate) args: CompareArgs,
-    /// Exit with 1 if a figure of B has regressed, and with 2 for an undecided slowdown, as a suite does
+    /// Exit with 1 if a metric of B has regressed, and with 2 for an undecided slowdown, as a suite does
     #[arg(long)]
     pub(crate) fail_on_regression: bool,
 }

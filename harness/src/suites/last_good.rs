@@ -210,12 +210,15 @@ pub(super) fn gaps(record: &Record) -> impl Iterator<Item = Item> {
 pub(super) fn note(record: &Record) -> Note {
     let mut lines = Vec::new();
     for (case, turns) in &record.turns {
-        for (figure, pairs) in
-            turns.figures.0.iter().filter(|(_, it)| matches!(it.now.kind, Kind::Pace | Kind::Cpu))
-        {
+        for (figure, pairs) in &turns.figures.0 {
+            let is_accepted = record.changes.options.new_baseline && pairs.is_worse() == Some(true);
+            if !is_accepted && !matches!(pairs.now.kind, Kind::Pace | Kind::Cpu) {
+                continue;
+            }
             let [was, is] = pairs.typical().map(|it| it.median_text());
+            let remark = if is_accepted { "; --new-baseline accepts this regression" } else { "" };
             lines.push(format!(
-                "{case}: {figure} was {was} and is {is} in the median of {} pairs",
+                "{case}: {figure} was {was} and is {is} in the median of {} pairs{remark}",
                 pairs.now.count()
             ));
         }

@@ -219,15 +219,17 @@ impl Changes {
         self.compared += 1;
         let [baseline, now] = pairs.typical();
         let open = history.open(figure);
+        // A night with an undecided slowdown was not good, so the slowdown keeps its first bad night.
+        let change = open
+            .or_else(|| history.undecided(figure))
+            .map_or_else(|| history.change(figure, &baseline, &now), Change::ongoing);
+        let change = Change { baseline, now, is_from_turns: true, ..change };
         if pairs.stays_undecided() && open.is_none() {
-            let change = history.change(figure, &baseline, &now);
-            self.undecided.push(Change { is_from_turns: true, ..change });
+            self.undecided.push(change);
         } else if pairs.is_worse() != Some(false) {
-            let change =
-                open.map_or_else(|| history.change(figure, &baseline, &now), Change::ongoing);
-            self.regressions.push(Change { baseline, now, is_from_turns: true, ..change });
+            self.regressions.push(change);
         } else {
-            self.ended.extend(open.map(|open| open.end(&now)));
+            self.ended.extend(open.map(|open| open.end(&change.now)));
         }
     }
 
@@ -249,9 +251,7 @@ impl Changes {
                 .filter(|it| it.night.record.changes.regression(case, figure).is_none()),
         );
         // An undecided slowdown keeps its baseline, or the slow night would make the next night green.
-        let mut undecided = last.night.record.changes.undecided.iter();
-        if let Some(open) =
-            undecided.find(|it| it.case == case && it.figure == figure && !it.is_from_turns)
+        if let Some(open) = history.undecided(figure).filter(|it| !it.is_from_turns)
             && now.is_clearly_worse_than(&open.baseline, against(last))
         {
             return self.add_clear_slowdown(history, Change { now: now.clone(), ..open.ongoing() });
@@ -332,6 +332,12 @@ impl CaseHistory<'_> {
         self.measured(figure).next()?.night.record.changes.regression(self.case, figure)
     }
 
+    /// The undecided slowdown that the metric had when it was last measured.
+    fn undecided(&self, figure: &str) -> Option<&Change> {
+        let all = &self.measured(figure).next()?.night.record.changes.undecided;
+        all.iter().find(|it| it.case == self.case && it.figure == figure)
+    }
+
     /// A change that begins with this night.
     fn change(&self, figure: &str, baseline: &Series, now: &Series) -> Change {
         let last = self.measured(figure).next();
@@ -351,7 +357,11 @@ impl CaseHistory<'_> {
             last_good: last.map_or("the version of --last-good".to_owned(), |it| {
                 it.night.record.label(&it.night.name)
             }),
-            inputs: last.map(|it| changed_inputs(it.figures, self.tonight)).unwrap_or_default(),
+            // A case that the budget left out has only interleaved runs, whose inputs are not recorded.
+            inputs: last
+                .filter(|_| self.record.figures.contains_key(self.case))
+                .map(|it| changed_inputs(it.figures, self.tonight))
+                .unwrap_or_default(),
             is_from_turns: false,
         }
     }
@@ -494,6 +504,18 @@ mod tests {
         assert!(only_listed.terminal("".as_ref()).contains("hint: run the suite with --last-good"));
         night(45, RegressionArgs { new_baseline: true, ..FAILING });
         assert_eq!(night(45, FAILING).tally().exit_code(), 0);
+    }
+
+    #[test]
+    fn interleaved_runs_keep_the_first_bad_night_of_an_undecided_slowdown() {
+        let mut nights = Vec::new();
+        let real = |ms| figures("real", Kind::Latency, ms);
+        let [_, _, mut night] = [10, 45, 45].map(|ms| add(&mut nights, real(ms), FAILING));
+        let turns = night.turns.entry(night.cases[0].id.clone()).or_default();
+        (0..20).for_each(|_| turns.figures.add(&real(10), &real(45)));
+        let changes = Changes::of("night-3", &night, &nights[1..], FAILING);
+        let details = changes.regressions[0].details();
+        assert!(details.contains("since night-2") && details.contains("in night-1"), "{details}");
     }
 
     #[test]

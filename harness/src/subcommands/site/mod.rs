@@ -111,11 +111,10 @@ fn export(args: &SiteArgs, names: Vec<String>, site: &Path) -> anyhow::Result<St
     write_index(left_out)?;
     Ok(format!(
         "results     {}\nfailed runs {} exported, {left_out} left out\n\
-         size        {} bytes, of which {} are pages\n",
+         size        {} bytes\n",
         groups.iter().map(|group| group.nights.len()).sum::<usize>(),
         runs.len() - left_out,
         words::count(site_size()?),
-        words::count(pages),
     ))
 }
 
