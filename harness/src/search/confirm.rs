@@ -148,7 +148,9 @@ impl Confirmer<'_> {
         let answer = match oracle.ask(evidence) {
             _ if source == RunOrigin::Scenario => ask_about_steps(oracle, run, &finding.idle_steps),
             OracleAnswer::Passed if !evidence.conditions.had.meet_faults(&needed) => {
-                OracleAnswer::NotReached("a fault of the original finding did not take effect in this run".to_owned())
+                OracleAnswer::NotReached(
+                    "a fault of the original finding did not take effect in this run".to_owned(),
+                )
             }
             answer => answer,
         };

@@ -276,7 +276,7 @@ impl<'a> Draw<'a> {
         has_windows.then_some(&self.corpus.sites)
     }
 
-    /// Of five sealed runs without a storm, two are there for injection points, and one for nodes that catch up.
+    /// About half of the sealed runs without a storm aim at injection points, and a fifth at nodes that catch up.
     fn purpose(&self, rng: &mut ChaCha8Rng) -> Purpose<'a> {
         let corpus = self.corpus;
         let outage = Duration::from_secs(OUTAGES[corpus.outages as usize % OUTAGES.len()]);
@@ -317,7 +317,7 @@ impl<'a> Draw<'a> {
             Some(_) if self.plan.space.nodes_max() >= 3 && rng.random_ratio(1, 5) => {
                 Purpose::CatchUp
             }
-            Some(sites) if rng.random() => {
+            Some(sites) if rng.random_ratio(2, 3) => {
                 sites.draw(&Window::ALL, |_, _| true, rng).map_or(Purpose::Broad, Purpose::Windows)
             }
             _ => Purpose::Broad,

@@ -6,7 +6,7 @@ use report::words;
 
 use super::coverage::Gap;
 use super::function_coverage::FunctionCoverage;
-use super::state::{State};
+use super::state::State;
 use super::untried;
 use crate::evaluation::Evaluation;
 use crate::render::page::page;

@@ -34,7 +34,7 @@ pub(crate) enum Technique {
     NewLeaders,
     /// In storms: restarts at once
     Restarts,
-    /// In storms: late messages
+    /// Has no effect; earlier releases had this technique
     Holds,
     /// In storms: slow links
     Latency,
@@ -44,12 +44,8 @@ pub(crate) enum Technique {
     Contests,
     /// In storms: faults of the current leader
     Leaders,
-    /// In storms: crashes at the renaming of a file
-    Renames,
     /// In storms: one partition after the other
     Splits,
-    /// In storms: pauses or crashes of several nodes at once
-    Groups,
 }
 
 /// The options that all runs have. They replace drawn ones.

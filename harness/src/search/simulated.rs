@@ -41,7 +41,9 @@ pub(super) fn beside(
             let found =
                 retries.pop().map_or_else(|| Ok(search.step()), |plan| Found::of_file(&plan, bug));
             let warn = |reason| {
-                output::note(&format!("warning: an earlier finding cannot be tested again: {reason}"))
+                output::note(&format!(
+                    "warning: an earlier finding cannot be tested again: {reason}"
+                ))
             };
             let Ok(found) = found.map_err(warn) else { continue };
             results.lock().clusters += 1;
@@ -101,7 +103,8 @@ fn outcomes(
     }
     if count <= KEPT_RUNS as u64 {
         // A full disk must not hide the violation.
-        let lost = |error| format!("# the fault plan could not be saved: {}", output::chain(&error));
+        let lost =
+            |error| format!("# the fault plan could not be saved: {}", output::chain(&error));
         outcome.command = found.write(folder).unwrap_or_else(lost);
     }
     outcome.failures.push(failure);
@@ -145,7 +148,10 @@ mod tests {
         let [_, second] =
             [1, 2].map(|run| outcomes(Found::example(run), None, file.path(), &mut times));
         assert!(second[0].failures[0].signature.check.starts_with("simulated: "), "{second:?}");
-        assert!(second[0].command.starts_with("# the fault plan could not be saved: "), "{second:?}");
+        assert!(
+            second[0].command.starts_with("# the fault plan could not be saved: "),
+            "{second:?}"
+        );
     }
 
     #[test]

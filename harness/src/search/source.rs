@@ -319,7 +319,9 @@ impl<'a> Hunt<'a> {
             self.learn_behaviour(folder, started, outcome);
         }
         if self.errors_in_a_row == ERRORS_MAX {
-            output::note(&format!("the search ends: {ERRORS_MAX} runs in a row could not be completed"));
+            output::note(&format!(
+                "the search ends: {ERRORS_MAX} runs in a row could not be completed"
+            ));
         }
     }
 

@@ -244,9 +244,9 @@ fn leave_out_triggers(
             }
             gone.retain(|name| !space.workloads.contains(name));
             report.remarks.extend(entry.not_tested());
-            report
-                .remarks
-                .extend((!gone.is_empty()).then(|| format!("this search does not use {}", gone.join(", "))));
+            report.remarks.extend(
+                (!gone.is_empty()).then(|| format!("this search does not use {}", gone.join(", "))),
+            );
             applying.push(position);
         }
         state.campaign.journal.entry_reports.push(report);

@@ -194,7 +194,11 @@ impl State {
         }
         let bytes = std::fs::read(folder.join(FILE))?;
         let mut state: State = serde_json::from_slice(&bytes)?;
-        anyhow::ensure!(state.format == FORMAT, "this release does not know the format {}", state.format);
+        anyhow::ensure!(
+            state.format == FORMAT,
+            "this release does not know the format {}",
+            state.format
+        );
         if serde_json::from_slice::<Shape>(&bytes)?.campaign.is_none() {
             state.campaign =
                 serde_json::from_slice::<CampaignJson>(&bytes)?.into_campaign(folder)?;
@@ -239,10 +243,14 @@ impl State {
         let time = words::duration((self.campaign.seconds * 1e9) as u64);
         let [runs, unknown, failed] =
             [counts.runs, counts.unknown, counts.errors].map(words::count);
-        let mut runs =
-            format!("{runs} in {time}, of which {unknown} inconclusive and {failed} could not be started");
+        let mut runs = format!(
+            "{runs} in {time}, of which {unknown} inconclusive and {failed} could not be started"
+        );
         if counts.experiments > 0 {
-            runs += &format!("; {} to find the triggers of findings", words::counted(counts.experiments, "experiment"));
+            runs += &format!(
+                "; {} to find the triggers of findings",
+                words::counted(counts.experiments, "experiment")
+            );
         }
         match self.simulated {
             0 => runs,

@@ -9,8 +9,8 @@ use crate::run::watchers::role_watch;
 
 /// Storms come first for so much CPU time, because they find the common mistakes soonest. Then they
 /// get one of so many parts of it.
-const FIRST: Duration = Duration::from_secs(40);
-const PARTS: u32 = 6;
+const FIRST: Duration = Duration::from_secs(30);
+const PARTS: u32 = 8;
 /// The length of a run in failovers, and its limit.
 const FAILOVERS: u32 = 50;
 const LENGTH_MAX: Duration = Duration::from_secs(16);

@@ -88,6 +88,7 @@ enum Variant {
     NoStorms,
     NoNewLeaders,
     NoRestarts,
+    #[value(hide = true)]
     NoHolds,
     NoLatency,
     NoFiveNodes,

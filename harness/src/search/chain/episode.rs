@@ -104,7 +104,6 @@ pub(super) struct Cluster<'a> {
     pub(super) commands: Vec<String>,
     pub(super) failover: Duration,
     has_syncs: bool,
-    has_renames: bool,
     left_out: &'a Switches,
 }
 
@@ -121,7 +120,6 @@ impl<'a> Cluster<'a> {
             commands: commands.map(|fault| fault.name.clone()).collect(),
             failover,
             has_syncs: sites.is_none_or(Sites::has_busy_sync),
-            has_renames: sites.is_some_and(|sites| sites.has_kind(Kind::Rename)),
             left_out: chooser.left_out,
         }
     }
@@ -136,7 +134,6 @@ impl<'a> Cluster<'a> {
     pub(super) fn has_events(&self, kind: Kind) -> bool {
         match kind {
             Kind::Sync => self.has_syncs,
-            Kind::Rename => self.has_renames,
             Kind::Message => self.shape.nodes > 1,
             _ => true,
         }

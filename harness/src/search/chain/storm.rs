@@ -3,12 +3,13 @@
 //! ```text
 //! slow links    ██████████████████████████████████████
 //! the leader    ████    ███    █████   ███    ████
-//! restarts        |  |    | |   |    |  |  |    |
-//! holds           ██████    ████████  █████
+//! a new leader       ██       █      ███      █
 //! ```
 //!
-//! A storm has a few series of faults, and a series repeats one kind of fault, because many bugs need
-//! the same accident twice. All times are in failovers.
+//! A storm deposes leaders as above, or has contested elections, or splits five nodes in ever new ways.
+//! docs/reference/performance.md shows what each of these techniques adds. A storm has one or two
+//! series of faults, and a series repeats one kind of fault, because many bugs need the same accident
+//! twice. All times are in failovers.
 //!
 //! A storm consists of ordinary steps, even for its slow links, so scenarios, experiments and
 //! `shrink` need no code for storms. A storm is not observed, because no injection point could be
@@ -51,8 +52,8 @@ struct Series {
 
 enum Repeated {
     AtEvent(Effect, Trigger),
-    /// One of these variants each time.
-    Timed(&'static str, Vec<String>),
+    /// A partition with one of these shapes each time.
+    Partition(Vec<String>),
 }
 
 /// The techniques of all storms of one run.
@@ -60,21 +61,12 @@ pub(super) fn techniques(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> BTreeSe
     use Technique::*;
     let chances: &[(Technique, f64)] = if rng.random_ratio(1, 3) && has_bridge(cluster) {
         // Slow links give a second candidate time to ask for its votes.
-        &[(Contests, 1.0), (Restarts, 0.5), (Latency, 0.8)]
+        &[(Contests, 1.0), (Restarts, 0.5), (Latency, 0.9)]
     } else if cluster.shape.nodes > 3 && cluster.has("partition") && rng.random() {
         // Crashes would clear what the candidates of a minority have gathered.
-        &[(Splits, 1.0), (Latency, 0.8)]
+        &[(Splits, 1.0), (Latency, 0.9)]
     } else {
-        &[
-            (Leaders, 1.0),
-            (NewLeaders, 0.5),
-            (Restarts, 0.4),
-            (Holds, 0.5),
-            (Renames, 0.5),
-            (Splits, 0.4),
-            (Groups, 0.3),
-            (Latency, 0.7),
-        ]
+        &[(Leaders, 1.0), (NewLeaders, 0.5), (Latency, 0.8)]
     };
     chances.iter().filter(|(_, chance)| rng.random_bool(*chance)).map(|(it, _)| *it).collect()
 }
@@ -95,10 +87,7 @@ pub(super) fn draw(
             Technique::Leaders => of_leader(cluster, rng),
             Technique::NewLeaders => of_new_leader(cluster, rng),
             Technique::Restarts => restarts(cluster, rng),
-            Technique::Holds => Some(holds(cluster)),
-            Technique::Renames => at_renames(cluster, rng),
             Technique::Splits => Some(splits(cluster, rng)),
-            Technique::Groups => of_several(cluster, rng),
             _ => None,
         };
         let Some(series) = series else { continue };
@@ -120,7 +109,7 @@ pub(super) fn draw(
 }
 
 fn has_bridge(cluster: &Cluster<'_>) -> bool {
-    cluster.has("partition") && variants("partition", cluster).iter().any(|shape| shape == BRIDGE)
+    cluster.has("partition") && shapes(cluster).iter().any(|shape| shape == BRIDGE)
 }
 
 fn time(failovers: f64, cluster: &Cluster<'_>) -> Duration {
@@ -160,23 +149,17 @@ fn restarts(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Option<Series> {
     Some(Series { fault, length: AT_ONCE, period: 0.3..1.2 })
 }
 
-/// A node crashes between two steps of a snapshot or a compaction.
-fn at_renames(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Option<Series> {
-    let fault = Repeated::AtEvent(effect(&CRASHES, cluster, rng)?, Trigger::after(Kind::Rename));
-    cluster.has_events(Kind::Rename).then_some(Series { fault, length: AT_ONCE, period: 1.5..3.0 })
-}
-
-fn variants(kind: &str, cluster: &Cluster<'_>) -> Vec<String> {
-    cluster.variants(kind).iter().map(|fault| fault.variant()).collect()
+fn shapes(cluster: &Cluster<'_>) -> Vec<String> {
+    cluster.variants("partition").iter().map(|fault| fault.variant()).collect()
 }
 
 /// One partition right after the other. Both sides have company, so that both hold elections.
 fn splits(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Series {
-    let mut shapes = variants("partition", cluster);
+    let mut shapes = shapes(cluster);
     shapes.retain(|shape| SPLITS.contains(&shape.as_str()));
     let length = rng.random_range(1.5..3.5);
     Series {
-        fault: Repeated::Timed("partition", shapes),
+        fault: Repeated::Partition(shapes),
         length: length * 0.9..length,
         period: length + 0.02..length + 0.1,
     }
@@ -204,31 +187,12 @@ fn contests(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Option<Vec<Step>> {
     Some(steps)
 }
 
-/// A larger cluster has more links, and gets more holds.
-fn holds(cluster: &Cluster<'_>) -> Series {
-    let period = 4.5 / f64::from(cluster.shape.nodes);
-    Series {
-        fault: Repeated::Timed("hold", variants("hold", cluster)),
-        length: 0.5..4.0,
-        period: period / 4.0..period,
-    }
-}
-
-/// Nodes that come back together campaign together.
-fn of_several(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Option<Series> {
-    let mut trigger = event(cluster, rng);
-    trigger.scope = *[Scope::Majority, Scope::Others, Scope::All].choose(rng)?;
-    let effect = effect(&[Effect::Pause, Effect::Kill, Effect::PowerLoss], cluster, rng)?;
-    let length = if effect == Effect::Pause { 1.0..1.5 } else { AT_ONCE };
-    Some(Series { fault: Repeated::AtEvent(effect, trigger), length, period: 2.0..5.0 })
-}
-
 impl Series {
     fn step(&self, at: Duration, cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Option<Step> {
         let length = time(rng.random_range(self.length.clone()), cluster);
         let (effect, mut trigger) = match &self.fault {
-            Repeated::Timed(kind, variants) => {
-                return Some(step(at, length, kind, variants.choose(rng)?));
+            Repeated::Partition(shapes) => {
+                return Some(step(at, length, "partition", shapes.choose(rng)?));
             }
             Repeated::AtEvent(effect, trigger) => (*effect, trigger.clone()),
         };

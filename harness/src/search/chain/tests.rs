@@ -247,12 +247,12 @@ fn a_storm_has_many_short_faults_and_leaves_out_what_it_should() {
             assert!(chain(&space, &sites, Purpose::Storm(without), &mut trial, seed).is_storm);
             trial.spec.steps
         };
-        Vec::from_iter((1..6).flat_map(of_seed).map(|step| step.to_string()))
+        Vec::from_iter((1..16).flat_map(of_seed).map(|step| step.to_string()))
     };
     let all = steps(&[]);
     assert!(all.len() > 150, "{all:?}");
-    let fewer = steps(&[Technique::Holds, Technique::Latency, Technique::NewLeaders]);
-    for part in [": hold ", ": delay all, ", "after role: leader"] {
+    let fewer = steps(&[Technique::Contests, Technique::Latency, Technique::NewLeaders]);
+    for part in ["partition bridge", ": delay all, ", "after role: leader"] {
         let count = |steps: &[String]| steps.iter().filter(|step| step.contains(part)).count();
         assert!(count(&all) > 1 && count(&fewer) == 0, "{part}");
     }

@@ -58,8 +58,9 @@ const DISRUPTIONS: [Choice; 8] = [
     Choice::new(Effect::Cut, Scope::One, &[600, 1_500, 3_000]),
     Choice::new(Effect::Cut, Scope::One, &[600, 1_500, 3_000]),
 ];
-/// Most crashes in one episode. Each costs little, and a restart leads to the sites of a start.
-const CRASHES_MAX: usize = 7;
+/// Maximum number of further crashes in one episode, at functions and at other sites each. A crash costs
+/// little, and a restart leads to the sites of a start.
+const ADDED_CRASHES: usize = 6;
 /// A node is cut off for so long that the others elect a leader and go on.
 const CUT: Duration = Duration::from_millis(2_400);
 /// Lengths of a stall, in milliseconds: it ends while its node is cut off, or afterwards.
@@ -94,7 +95,7 @@ pub(super) fn draw(
         }?;
         episode.attempts.push(Attempt { site: site.key(), window, cause: Some(cause.key()), step });
         match window {
-            Window::Crash if site.kind.is_of_file() => {
+            Window::Crash if !cluster.shape.keep_quorum => {
                 let is_other =
                     |other: &Site, own: &Cause| !std::ptr::eq(other, site) && fits(other, own);
                 target.add_crashes(sites.due_for_crash(cause, is_other, rng), &mut episode, rng);
@@ -153,10 +154,13 @@ impl Target<'_> {
 
     /// Adds a crash at each of the first of these other sites.
     fn add_crashes(&self, sites: Vec<&Site>, episode: &mut Episode, rng: &mut ChaCha8Rng) {
-        let room = if self.cluster.shape.keep_quorum { 0 } else { CRASHES_MAX - 1 };
-        for (site, number) in sites.into_iter().take(room).zip(1..) {
+        let (functions, others): (Vec<_>, Vec<_>) =
+            sites.into_iter().partition(|site| site.kind == Kind::Call);
+        let sites =
+            [others, functions].into_iter().flat_map(|it| it.into_iter().take(ADDED_CRASHES));
+        for (site, number) in sites.zip(1..) {
             let choices = match number as usize {
-                last if last == room => &CRASHES[..],
+                ADDED_CRASHES => &CRASHES[..],
                 _ if site.is_busy_sync() => &POWER_LOSS,
                 _ => &CRASHES_OF_ONE,
             };

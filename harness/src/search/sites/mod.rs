@@ -38,6 +38,8 @@ const BUSY_FACTOR: f64 = 20.0;
 const CAUSED_FACTOR: f64 = 6.0;
 /// Factor of that of a crash at a function during a command, which calls many.
 const CALL_FACTOR: f64 = 0.02;
+/// Factor of the chance of a site that has had no fault of any kind.
+const UNTRIED_FACTOR: f64 = 2.0;
 /// A window whose site did not come counts as so much of one that opened.
 const MISSED: f64 = 0.4;
 /// A site that has had so many crashes gets further ones only when it is drawn.
@@ -188,7 +190,8 @@ impl<'a> Opening<'a> {
             Window::Interrupted if site.kind == Kind::Call => CALL_FACTOR,
             _ => 1.0,
         };
-        site.weight * factor * cause.worth() / (1.0 + site.tries(window)).powi(2)
+        let novelty = if site.tries.is_empty() { UNTRIED_FACTOR } else { 1.0 };
+        site.weight * factor * novelty * cause.worth() / (1.0 + site.tries(window)).powi(2)
     }
 }
 
@@ -207,10 +210,6 @@ pub(super) struct Sites(BTreeMap<String, Site>);
 impl Sites {
     pub(super) fn get(&self, key: &str) -> Option<&Site> {
         self.0.get(key)
-    }
-
-    pub(super) fn has_kind(&self, kind: Kind) -> bool {
-        self.0.values().any(|site| site.kind == kind)
     }
 
     pub(super) fn has_busy_sync(&self) -> bool {
@@ -245,9 +244,9 @@ impl Sites {
         all.choose_weighted(rng, chance).ok().copied()
     }
 
-    /// The sites other than functions that come in an episode with this cause and a crash, those with
-    /// the fewest crashes first. A busy sync comes before them each time, because chance decides what a
-    /// power loss tears there.
+    /// The sites that come in an episode with this cause and a crash, those with the fewest crashes
+    /// first. A busy sync comes before them each time, because chance decides what a power loss tears
+    /// there. Functions are so many that each is listed only until its first fault.
     pub(super) fn due_for_crash(
         &self,
         cause: &Cause,
@@ -261,7 +260,8 @@ impl Sites {
             };
             let mut causes = site.good_causes().filter(comes_anyway).chain(site.causes.get(&key));
             let has_only_missed = site.opened.is_empty() && !site.tries.is_empty();
-            !matches!(site.kind, Kind::Call | Kind::Role)
+            site.kind != Kind::Role
+                && (site.kind != Kind::Call || site.tries.is_empty())
                 && !has_only_missed
                 && (site.tries(Window::Crash) < ADDED_CRASHES_MAX || site.is_busy_sync())
                 && causes.any(|own| fits(site, own))
