@@ -167,9 +167,10 @@ fn a_correct_server_is_valid() {
     let folder = tempfile::tempdir().unwrap();
     let finished = run(&folder, |spec| spec).unwrap();
     finished.assert_valid();
-    assert!(finished.summary().contains("numbers differ"), "{}", finished.summary());
+    assert!(finished.summary().contains("Valid    distinct"), "{}", finished.summary());
     let figures = finished.figures().unwrap();
-    assert!(finished.summary().contains(&figures.asked.unwrap().to_string()));
+    let outage = format!("longest write outage {}", figures.write_outage.unwrap());
+    assert!(finished.summary().contains(&outage));
     assert!(finished.failures().is_empty());
     assert!(finished.folder.join("report.html").is_file());
 }

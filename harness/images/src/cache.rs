@@ -186,7 +186,7 @@ impl Cache {
             let show = |bytes| progress.show(&layer, bytes);
             let found =
                 layers::apply(bundle.file(name)?, &draft.join(ROOT), &mut quota, &mut owners, show)
-                    .map_err(failed(&layer))?;
+                    .map_err(failed(format!("unpack {layer}")))?;
             if found != *digest {
                 return refuse(format!(
                     "{layer}: it is damaged: its content does not match its digest"

@@ -203,7 +203,10 @@ fn a_path_that_leaves_the_root_is_refused() {
     ];
     for entries in table {
         let reason = files_of(&[&["first=1"], entries]).unwrap_err();
-        assert!(reason.starts_with("layer 2 of 2") && reason.contains("leaves"), "{reason}");
+        assert!(
+            reason.starts_with("cannot unpack layer 2 of 2") && reason.contains("leaves"),
+            "{reason}"
+        );
     }
     assert!(files_of(&[&["a->b", "b->a", "a/c=1"]]).unwrap_err().contains("loop"));
 }

@@ -23,7 +23,9 @@ pub(crate) fn sentence(results: &Results, figures: &Figures) -> String {
 /// What the checks say about the history, such as `Linearizable: 15,045 operations`.
 pub(crate) fn of_history(results: &Results) -> String {
     let operations: u64 = results.operations.iter().map(|counts| counts.invoked).sum();
-    format!("{}: {}", claim(results), words::counted(operations, "operation"))
+    // Without these words, a reader could take the number for that of the wrong operations.
+    let history = if results.exit() == Exit::Valid { "" } else { "a history of " };
+    format!("{}: {history}{}", claim(results), words::counted(operations, "operation"))
 }
 
 fn claim(results: &Results) -> String {

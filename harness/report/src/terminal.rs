@@ -330,21 +330,19 @@ mod tests {
             expect![[r#"
 
                 verdict     Valid (exit code 0)
-                checks      Valid    linearizable: the register is linearizable
-                            Valid    faults: partition: 1 installed
-                            Valid    exercised-under-fault: 20 operations ran while a fault was active, 16 of them succeeded before it was healed (1 fault active for 2 s)
-                            Valid    crash: no node ended by itself, or logged an unexpected panic or fatal line
-                operations  100 (96 ok, 0 fail, 4 info)
-                faults      1 installed, 0 skipped, 0 indeterminate
-                asked       no single leader was seen; 20 reads and 0 writes went to a node under a fault
-                majority    available: reads 100 %
-                            whole run: p50 10 ms, p90 10 ms
-                recovery    recovered 10 ms after the last heal (limit 10 s); since then 40 read succeeded, on n1
-                available   to all clients: reads 96.0 %
-                latency     whole run: p50 10 ms, p90 50 ms, p99 not served (served operations: p50 10 ms, p90 50 ms)
-                            quiet: p50 10 ms, p90 10 ms
-                            during faults: p50 50 ms, p90 not served (served operations: p50 50 ms, p90 50 ms)
-                            during recovery: too few operations (1)
+                result      Linearizable: 100 operations
+                checks      Valid    linearizable, faults, exercised-under-fault, crash
+                faults      1 partition on 5 nodes in 10 s
+                available   96.0 % of reads succeeded
+                recovery    longest recovery after a heal 10 ms
+                latency     p50 10 ms, max 50 ms for successful operations; 4.0 % failed or timed out
+                                             without faults               during faults
+                            under 30 ms       100 % ####################     0 %
+                            30 ms to 100 ms     0 %                       80.0 % ################
+                            100 ms to 300 ms    0 %                          0 %
+                            300 ms to 1 s       0 %                          0 %
+                            1 s or more         0 %                          0 %
+                            failed              0 %                       20.0 % ####
                 note        this run did not record the delays of the harness, or when operations were dropped
                 seed        42
                 repeat      harness --workload register --faults partition --seed 42
@@ -364,27 +362,26 @@ mod tests {
                 Counterexample of `linearizable`
                 A minimal set of operations that no order explains:
                   A  write 1                      process 0 on n1, 4.000 s to 4.050 s
-                  B  write <script>2</script>     process 1 on n1, 4.060 s to never surely
+                  B  write <script>2</script>     process 1 on n1, 4.060 s to an unknown time
                   C  read -> nothing              process 2 on n1, 4.100 s to 4.150 s
                   1. A wrote 1 and ended before C began.
                   2. But C read nothing.
 
                 verdict     Invalid, did not recover (exit code 1)
+                result      Not linearizable: a history of 100 operations
                 checks      Invalid  linearizable: a read was stale
-                            Valid    faults: partition: 1 installed
-                            Valid    exercised-under-fault: 20 operations ran while a fault was active, 16 of them succeeded before it was healed (1 fault active for 2 s)
-                            Valid    crash: no node ended by itself, or logged an unexpected panic or fatal line
-                operations  100 (96 ok, 0 fail, 4 info)
-                faults      1 installed, 0 skipped, 0 indeterminate
-                asked       no single leader was seen; 20 reads and 0 writes went to a node under a fault
-                majority    available: reads 100 %
-                            whole run: p50 10 ms, p90 10 ms
+                            Valid    faults, exercised-under-fault, crash
+                faults      1 partition on 5 nodes in 10 s
+                available   96.0 % of reads succeeded
                 recovery    not recovered 10 s after the last heal
-                available   to all clients: reads 96.0 %
-                latency     whole run: p50 10 ms, p90 50 ms, p99 not served (served operations: p50 10 ms, p90 50 ms)
-                            quiet: p50 10 ms, p90 10 ms
-                            during faults: p50 50 ms, p90 not served (served operations: p50 50 ms, p90 50 ms)
-                            during recovery: p50 10 ms, p90 10 ms
+                latency     p50 10 ms, max 50 ms for successful operations; 4.0 % failed or timed out
+                                             without faults               during faults
+                            under 30 ms       100 % ####################     0 %
+                            30 ms to 100 ms     0 %                       80.0 % ################
+                            100 ms to 300 ms    0 %                          0 %
+                            300 ms to 1 s       0 %                          0 %
+                            1 s or more         0 %                          0 %
+                            failed              0 %                       20.0 % ####
                 note        this run did not record the delays of the harness, or when operations were dropped
                 seed        42
                 repeat      harness --workload register --faults partition --seed 42

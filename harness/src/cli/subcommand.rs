@@ -119,7 +119,7 @@ pub(super) enum Subcommand {
     Prune(prune::PruneArgs),
     /// Repeat a simulated run up to a time or a function, and open gdb there
     Debug(debug::DebugArgs),
-    /// Replay a simulated run, and add diagrams of its nodes and a pcap file to its report
+    /// Replay a simulated run, and add diagrams and a pcap file to its report
     Trace(trace::TraceArgs),
     /// Write an adapter file, a client and a small server to start from
     Init(init::InitArgs),

@@ -91,7 +91,7 @@ fn a_voter_that_refuses_a_new_member_is_found() {
     let dir = TestFolder::new();
     let scenario = ["--scenario", "missed-member", "--platform", "namespaces"];
     let ended = dir.expect_run(3, &[&scenario[..], &["--bug", "new-member-refused"]].concat());
-    assert!(ended.stdout.contains("membership: 1 installed"), "{}", ended.stdout);
+    assert!(ended.stdout.contains("1 membership fault"), "{}", ended.stdout);
     dir.expect_run(0, &scenario);
 }
 

@@ -20,9 +20,8 @@ const CASES: &[Case] = &[
         &[CLOCKS, "--fsync=off"],
         0,
         &[
-            "Valid    exercised:",
-            "Valid    faults: clock-jump: 1 installed",
-            "Valid    exercised-under-fault:",
+            "Valid    linearizable, set-full, exercised, faults, exercised-under-fault, crash",
+            "faults      1 clock-jump fault on 3 nodes",
             "(3 lines read); not counted as violations: 3 logged errors",
             "succeeded, on n1, n2 and n3",
             "warning: --fsync has no effect on the system liar",
@@ -157,7 +156,7 @@ fn run(&(_, switch, options, code, texts): &Case) {
         options.join(" ")
     );
     let ended = dir.expect_run(code, &arguments.split(' ').collect::<Vec<_>>());
-    let printed = ended.stdout + &ended.stderr;
+    let printed = ended.stdout + &ended.stderr + &dir.only_run().text("results.json");
     for text in texts {
         assert!(printed.contains(text), "{text:?} in {printed}");
     }

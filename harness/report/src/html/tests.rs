@@ -217,7 +217,21 @@ fn dropped_operations_are_in_every_chart_and_table() {
         between(&page, "class=\"percentile whole\" d=\"", "\"").ends_with(" 13"),
         "in the band"
     );
-    assert_eq!(row(&page, "unanswered for a second"), "not served: dropped|25|(25.0 % of due)");
+    assert_eq!(row(&page, "unanswered for a second"), "not served: dropped|25|(25.0 % of all)");
+}
+
+#[test]
+fn the_page_opens_with_the_verdict_and_one_sentence() {
+    let header = |check| {
+        let page = page(&fixtures::run(&[]), &fixtures::steady(), vec![check]);
+        between(&page, "<header", "</header>").to_owned()
+    };
+    let valid = header(fixtures::valid_check());
+    assert!(
+        valid.contains(">Linearizable: 100 operations under ") && !valid.contains("summary"),
+        "{valid}"
+    );
+    assert!(header(fixtures::invalid_check()).contains(">Not linearizable: a history of 100 "));
 }
 
 #[test]
@@ -276,7 +290,7 @@ fn a_fault_and_its_episode_show_failover_and_the_new_leader() {
 }
 
 #[test]
-fn the_header_says_what_limits_the_figures() {
+fn the_overview_says_what_limits_the_metrics() {
     for (world, optimised, warns) in [
         ("real", json!(false), true),
         ("real", json!(true), false),
@@ -286,9 +300,9 @@ fn the_header_says_what_limits_the_figures() {
         let host = json!({ "optimised": optimised });
         let run = RunInfo { world: world.to_owned(), host, ..fixtures::run(&[]) };
         let page = page(&run, &fixtures::steady(), vec![fixtures::valid_check()]);
-        let header = between(&page, "<header", "</header>");
-        assert!(header.contains("did not record"));
-        assert_eq!(header.contains("unoptimised"), warns, "{world} {optimised}");
+        let caveats = between(&page, "<ul class=\"caveats\"", "</ul>");
+        assert!(caveats.contains("did not record"));
+        assert_eq!(caveats.contains("unoptimised"), warns, "{world} {optimised}");
     }
 }
 

@@ -305,7 +305,7 @@ mod tests {
     fn a_mistake_is_named() {
         for (text, effect, part) in [
             ("some, after sync", Effect::Kill, "not a valid scope; expected one of thread, one"),
-            ("one, after write", Effect::Kill, "no event"),
+            ("one, after write", Effect::Kill, "not a valid event"),
             ("one, after sync of follower", Effect::Kill, "not a node"),
             ("one, after sync often", Effect::Kill, "the form is"),
             ("one, after sync 0", Effect::Kill, "from 1"),

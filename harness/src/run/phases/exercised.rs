@@ -178,7 +178,7 @@ mod tests {
     fn changes_that_succeed_only_during_the_recovery_do_not_count() {
         assert_eq!(
             reason(None, |f, time| f == "read" || time > 200).unwrap(),
-            "no write succeeded before the last heal; 101 ended by: locked"
+            "no write succeeded before the last heal; 101 failed with: locked"
         );
     }
 

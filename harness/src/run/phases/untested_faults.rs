@@ -77,7 +77,7 @@ mod tests {
         assert_eq!(reason(5000 * MS, 5500 * MS), None);
         assert_eq!(
             reason(1000 * MS, 3000 * MS).unwrap(),
-            "no operation ran in the 2 s that it lasted"
+            "no operation ran in the 2 s that the fault lasted"
         );
         assert!(reason(5000 * MS, 5000 * MS + 10_000).is_some());
         assert_eq!(reason(6000 * MS, 6900 * MS).unwrap(), "it began after the time limit");

@@ -252,7 +252,7 @@ fn a_storm_has_many_short_faults_and_leaves_out_what_it_should() {
     let all = steps(&[]);
     assert!(all.len() > 150, "{all:?}");
     let fewer = steps(&[Technique::Contests, Technique::Latency, Technique::NewLeaders]);
-    for part in ["partition bridge", ": delay all, ", "after role: leader"] {
+    for part in [" all, after message", ": delay all, ", "after role: leader"] {
         let count = |steps: &[String]| steps.iter().filter(|step| step.contains(part)).count();
         assert!(count(&all) > 1 && count(&fewer) == 0, "{part}");
     }

@@ -194,10 +194,10 @@ fn a_leader_is_deposed_from_its_successor_until_the_heal() {
         });
         run.measure().figures.asked.unwrap().to_string()
     };
-    assert_eq!(asked(true), "1 change of leader; 50 reads and 50 writes went to a deposed leader");
+    assert_eq!(asked(true), "1 leader change; 50 reads and 50 writes went to a deposed leader");
     assert_eq!(
         asked(false),
-        "1 change of leader; 100 reads and 100 writes went to a node under a fault"
+        "1 leader change; 100 reads and 100 writes went to a node under a fault"
     );
 }
 

@@ -218,7 +218,7 @@ mod tests {
     fn a_line_ends_with_what_porcupine_says() {
         let with = |answer| line(&Row { porcupine: Some(answer), ..row(None, Verdict::Valid) });
         let judged = |verdict| Answer::Judged { verdict, cpu_seconds: 5.0 };
-        assert!(with(judged(Verdict::Valid)).ends_with("porcupine 20.0 times as long"));
+        assert!(with(judged(Verdict::Valid)).ends_with("porcupine took 20.0 times as long"));
         assert!(with(judged(Verdict::Invalid)).ends_with("porcupine says the opposite"));
         assert!(with(Answer::GaveUp).ends_with("porcupine gave up"));
     }
