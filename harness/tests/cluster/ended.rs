@@ -50,7 +50,7 @@ fn killed(platform: &str, victim: fn(&Running<'_>) -> Pid) {
     let options = ["--nodes", "3", "--time-limit", "60s", "--interval", "10s"];
     let options = [&options[..], &["--platform", platform]].concat();
     let mut running = dir.start(&options).await_operations();
-    running.await_stderr("fault: partition");
+    running.await_stderr(" s  partition");
     assert!(dir.nodes().len() >= 3, "{:?}", dir.nodes());
     kill(victim(&running), Signal::SIGKILL).expect("it runs");
     let ended = running.wait();

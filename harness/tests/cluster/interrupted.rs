@@ -45,7 +45,7 @@ fn the_first_heals_saves_and_judges() {
     let arguments =
         ["--nodes", "3", "--interval", "20s", "--time-limit", "60s", "--platform", "namespaces"];
     let mut running = dir.start(&arguments).await_operations();
-    running.await_stderr("fault: partition");
+    running.await_stderr(" s  partition");
     running.interrupt();
     let ended = running.wait();
     let run = dir.only_run();
@@ -66,7 +66,7 @@ fn the_first_frees_paused_clients() {
     let arguments =
         ["--nodes", "3", "--faults", "client-pause", "--interval", "30s", "--time-limit", "60s"];
     let mut running = dir.start(&arguments).await_operations();
-    running.await_stderr("fault: client-pause");
+    running.await_stderr(" s  client-pause");
     running.interrupt();
     running.wait();
     assert_eq!(dir.only_run().json("results.json")["facts"]["interrupted"], true);

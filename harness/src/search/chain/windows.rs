@@ -58,9 +58,10 @@ const DISRUPTIONS: [Choice; 8] = [
     Choice::new(Effect::Cut, Scope::One, &[600, 1_500, 3_000]),
     Choice::new(Effect::Cut, Scope::One, &[600, 1_500, 3_000]),
 ];
-/// Maximum number of further crashes in one episode, at functions and at other sites each. A crash costs
-/// little, and a restart leads to the sites of a start.
+/// Maximum number of further crashes in one episode, at files and log lines, and at functions. A crash
+/// costs little, and a restart leads to the sites of a start.
 const ADDED_CRASHES: usize = 6;
+const FUNCTION_CRASHES: usize = 10;
 /// A node is cut off for so long that the others elect a leader and go on.
 const CUT: Duration = Duration::from_millis(2_400);
 /// Lengths of a stall, in milliseconds: it ends while its node is cut off, or afterwards.
@@ -156,8 +157,8 @@ impl Target<'_> {
     fn add_crashes(&self, sites: Vec<&Site>, episode: &mut Episode, rng: &mut ChaCha8Rng) {
         let (functions, others): (Vec<_>, Vec<_>) =
             sites.into_iter().partition(|site| site.kind == Kind::Call);
-        let sites =
-            [others, functions].into_iter().flat_map(|it| it.into_iter().take(ADDED_CRASHES));
+        let functions = functions.into_iter().take(FUNCTION_CRASHES);
+        let sites = others.into_iter().take(ADDED_CRASHES).chain(functions);
         for (site, number) in sites.zip(1..) {
             let choices = match number as usize {
                 ADDED_CRASHES => &CRASHES[..],
