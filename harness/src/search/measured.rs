@@ -273,8 +273,11 @@ impl Measured {
         self.preflight_cpu.is_some_and(|cpu| cpu >= COSTLY_RUN)
     }
 
-    pub(super) fn cores_of_real_run(&self) -> Option<f64> {
-        self.cores.median()
+    /// The number of real runs that fit on so many cores. The number grows with the measured runs,
+    /// because the first run of a search is lighter than later ones.
+    pub(super) fn real_runs_on(&self, cores: f64) -> usize {
+        let fitting = self.cores.median().map_or(0, |used| (cores / used) as usize);
+        if self.cores.0.len() < SAMPLES_MAX { fitting.min(2 * self.cores.0.len()) } else { fitting }
     }
 
     /// Such as `start 1.20 s, failover 21.3 s, operation 4.10 ms (medians of the latest runs)`.

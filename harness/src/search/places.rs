@@ -86,7 +86,7 @@ impl Places {
             return Some(World::Sealed);
         }
         let own_cores = cores as f64 * if only.is_some() { UTILISATION } else { 0.5 };
-        let fitting = measured.cores_of_real_run().map_or(0, |used| (own_cores / used) as usize);
+        let fitting = measured.real_runs_on(own_cores);
         // A start takes the most CPU time, so further runs do not start together.
         let has_room = real.running < fitting.min(cores * REAL_RUNS_PER_CORE)
             && since_real_start >= measured.start() / 2;
@@ -116,7 +116,8 @@ mod tests {
 
     #[test]
     fn real_runs_fill_the_cores_by_their_measured_use() {
-        assert_eq!([&[][..], &[1.5], &[0.3], &[0.01]].map(|used| real_runs(used, 9)), [2, 2, 5, 8]);
-        assert_eq!(real_runs(&[0.3], 1), 2);
+        assert_eq!([1.5, 0.3, 0.01].map(|used| real_runs(&[used; 4], 9)), [2, 5, 8]);
+        assert_eq!([&[][..], &[0.01], &[0.01; 2]].map(|used| real_runs(used, 9)), [2, 2, 4]);
+        assert_eq!(real_runs(&[0.3; 4], 1), 2);
     }
 }
