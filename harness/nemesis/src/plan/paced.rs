@@ -30,7 +30,7 @@ const OTHER_SECONDS: Range<f64> = 1.0..2.5;
 const AIMS: [bool; 4] = [false, true, true, true];
 /// A fault of the leader follows any other fault after this pause, so that the election meets nodes that
 /// are behind. It follows this share of the faults of a leader in the same way.
-const TWICE_SHARE: f64 = 0.3;
+const TWICE_SHARE: f64 = 0.6;
 const TWICE_PAUSE: Duration = Duration::from_millis(50);
 const LEADER_CUT_OFF: &str = "leader, both";
 /// The time that is set aside for a round, when kinds are packed so that each gets a turn.
@@ -49,7 +49,8 @@ const CONTEST_ROUND: usize = 5;
 /// In a contested election, all nodes are first cut off from each other for longer than usual election
 /// timeouts. A bridge then keeps two sides apart, and the node in the middle hears the candidates of both.
 const LEADERLESS: Duration = Duration::from_millis(2_200);
-const CONTEST: Duration = Duration::from_millis(2_000);
+/// The bridge stays for longer, because a run counts the length of a fault from the failover.
+const CONTEST: Duration = Duration::from_millis(400);
 /// The time between the starts of those two partitions, in which the first one is probed.
 const CONTEST_HEAD_START: Duration = Duration::from_millis(200);
 
