@@ -148,7 +148,9 @@ impl Item {
                 }
             }
             @for cell in self.short_cells() { td { (cell) } }
-            td.repeat { @if let Some(command) = &self.command { code tabindex="0" { (words_apart(command)) } } }
+            td.repeat { @if let Some(command) = &self.command {
+                details { summary { "command" } code tabindex="0" { (words_apart(command)) } }
+            } }
         } }
     }
 }
