@@ -77,6 +77,9 @@ pub struct DueOperation<'a> {
     pub(super) start_of_client: u64,
     /// Whether it counts as refused although its client did not say so.
     pub(super) is_presumed: bool,
+    /// For a served read after an outage of all nodes: the function that the read replaced, and whether
+    /// that function is a write.
+    pub(super) replaced: Option<(&'a str, bool)>,
     /// Its position in `Measurement::situations`.
     pub(super) situation: usize,
 }
@@ -178,6 +181,7 @@ fn sent<'a>(recording: Recording<'a>, load: &LoadRecord, reads: &[&str]) -> Vec<
             error,
             client,
             is_presumed,
+            replaced: None,
             situation: 0,
         }
     };
@@ -261,8 +265,14 @@ fn with_unsent<'a>(sent: &[DueOperation<'a>], load: &LoadRecord) -> Vec<DueOpera
         }
     }
     let mut all = Vec::from_iter(sent.iter().map(|operation| {
-        let is_replaced = !operation.outcome.is_served() && first_reads.contains(&operation.due);
-        if is_replaced { mix.rename(operation, None) } else { operation.clone() }
+        if !first_reads.contains(&operation.due) {
+            return operation.clone();
+        }
+        let renamed = mix.rename(operation, None);
+        match operation.outcome.is_served() {
+            true => DueOperation { replaced: Some((renamed.f, renamed.is_write)), ..*operation },
+            false => renamed,
+        }
     }));
     all.extend(
         dropped(sent, load).iter().map(|(operation, is_write)| mix.rename(operation, *is_write)),

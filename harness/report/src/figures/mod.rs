@@ -184,6 +184,12 @@ impl<'a> Measurement<'a> {
         let write_outage = outages::of_run(&load, &operations);
         let asked = Asked::new(operations.iter().chain(&left_out), &faults, &recording.facts.roles);
         let served = costs::Served::new(operations.iter().chain(&left_out));
+        // A read cannot end a write outage. But the write that it replaced would have waited as long, so
+        // the read counts as that write from here on.
+        for operation in &mut operations {
+            (operation.f, operation.is_write) =
+                operation.replaced.unwrap_or((operation.f, operation.is_write));
+        }
         let warm_up = recording.run.options["warm_up"]
             .as_str()
             .and_then(|it| humantime::parse_duration(it).ok());

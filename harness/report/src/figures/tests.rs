@@ -368,6 +368,18 @@ fn writes_are_due_while_reads_replace_them() {
 }
 
 #[test]
+fn a_slow_read_that_replaced_a_write_counts_in_the_latency_of_writes() {
+    let outage = 2_000..2_200;
+    let after = |it: Request| if outage.contains(&it.due) { 500 } else { 1 };
+    let mut run = run(|it| Answer { after: after(it), error: None }).kill(outage.clone());
+    for event in run.events.iter_mut().filter(|it| (2_000..3_000).contains(&(it.time / MS))) {
+        event.f = "read".into();
+    }
+    run.load.first_reads.extend((2_000..3_000).step_by(10).map(|due| due * MS));
+    assert_eq!(run.limit("write max under 200ms"), Invalid);
+}
+
+#[test]
 fn the_operations_of_a_recovery_do_not_raise_the_availability() {
     let outage = 2_000..6_000;
     let mut run = down_if(|it| outage.contains(&it.due)).kill(outage.clone());

@@ -170,15 +170,13 @@ pub(super) fn main_figures(figures: &Figures) -> Markup {
                 @if let Some(latency) = whole.served_latency.get(percentile) {
                     div {
                         dt { "Latency " (percentile) }
-                        dd {
-                            (latency)
-                            small {
-                                @if percentile == Percentile::P50 { "of successful operations" }
-                                @else { (words::share(whole.due - whole.served, whole.due)) " failed or timed out" }
-                            }
-                        }
+                        dd { (latency) small { "of successful operations" } }
                     }
                 }
+            }
+            div {
+                dt { "Failed or timed out" }
+                dd { (words::share(whole.due - whole.served, whole.due)) small { "of all operations" } }
             }
             (longest("Longest write outage", figures, figures.write_outage, |fault| fault.write_outage))
             (longest("Longest failover", figures, figures.longest_failover(), |fault| fault.failover))
