@@ -59,7 +59,8 @@ impl Judged {
             None => return,
         };
         if self.check.verdict == Verdict::Valid {
-            let summary = "no violation was found, but that is inconclusive here".to_owned();
+            let summary =
+                "no violation was found, but that does not prove this history valid".to_owned();
             let unknown = Check::new(&self.check.name, Verdict::Unknown, summary);
             self.check = Check { reason: Some(reason.to_owned()), ..unknown };
             self.proved = self.proved.and(Some(false));

@@ -245,7 +245,10 @@ impl NamesOutcome {
             }
         });
         let halves = self.halves.iter().map(|from| {
-            format!("half of the rename of {}, which has both names", paths.of_entry(from))
+            format!(
+                "half of the rename of {}: the file has both its old and its new name",
+                paths.of_entry(from)
+            )
         });
         halves.chain(lost).collect()
     }

@@ -48,7 +48,8 @@ impl Context {
     fn read(&self, source: &Source) -> io::Result<Image> {
         let Some(folder) = self.cache.clone() else {
             return refuse(format!(
-                "there is no cache folder to unpack it into\nhint: set {CACHE_VARIABLE} or HOME"
+                "there is no cache folder to unpack the image into\nhint: set {CACHE_VARIABLE} \
+                 or HOME"
             ));
         };
         let cache = Cache { folder, mib_max: Quota::mib_max()? };

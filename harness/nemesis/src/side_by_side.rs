@@ -163,7 +163,7 @@ impl Injector {
             let _turn = self.turn(planned, turns);
             if self.began.elapsed() > stop.max(start + LATE) {
                 return self
-                    .skip(index, "the fault's time had already passed when it could have begun");
+                    .skip(index, "the fault could not begin until its scheduled time had passed");
             }
             self.install(index)
         };

@@ -100,7 +100,8 @@ impl Injector {
     }
 
     fn evidence(&self, effect: Effect, hit: &Hit) -> Observation {
-        let mut summary = "the simulator injected the fault at the event".to_owned();
+        let mut summary =
+            "the simulator injected the fault at the event that triggers it".to_owned();
         let mut evidence = BTreeMap::new();
         if effect == Effect::PowerLoss {
             let mut reports = Vec::new();

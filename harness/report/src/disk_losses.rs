@@ -105,11 +105,15 @@ pub fn model_of(faults: &[FaultRecord]) -> Option<String> {
     } else if beyond.is_empty() {
         let used = if model == "ext4" { String::new() } else { format!(", not only with {model}") };
         format!(
-            "is possible with the disk model ext4{used}: it allows all that the power losses did"
+            "is possible with the disk model ext4{used}: that model allows every loss of \
+             unsynced data in this run"
         )
     } else {
         let outcomes = Vec::from_iter(beyond.into_iter().map(String::as_str)).join("; ");
-        format!("may need the disk model {model}: {outcomes} (not possible with the model ext4)")
+        format!(
+            "may need the disk model {model}: {outcomes} (a power loss cannot do that with the \
+             model ext4)"
+        )
     })
 }
 

@@ -132,7 +132,9 @@ fn served_since(time: u64, operations: &[TimedOperation<'_>]) -> String {
     let nodes: Vec<&str> = nodes.into_iter().map(|(_, node)| node).collect();
     match (counts.is_empty(), nodes.is_empty()) {
         (true, _) => {
-            "only a probe confirms the recovery, not an operation of the workload".to_owned()
+            "only a probe request of the harness confirms the recovery, not an operation of the \
+             workload"
+                .to_owned()
         }
         (false, true) => format!("since then {} succeeded", words::list(&counts)),
         (false, false) => {

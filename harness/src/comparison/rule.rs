@@ -34,7 +34,7 @@ const SYNCS_PER_OPERATION_MAX: u64 = 8;
 const FALSE_ALARMS: f64 = 0.01;
 
 /// The cause that only runs in turns rule out.
-pub(super) const MACHINE: &str = "a run in real time depends on the machine";
+pub(super) const MACHINE: &str = "the speed of a run in real time depends on the machine";
 
 /// The same cause, for a slowdown that is too large to ignore; see [`Series::is_clearly_worse_than`].
 pub(super) const CLEAR_SLOWDOWN: &str =
@@ -85,10 +85,14 @@ impl Conditions {
             self.is_full_load && matches!(kind, Kind::Pace | Kind::IoCount | Kind::IoBytes);
         Some(match kind {
             Kind::Memory | Kind::Data if self.is_full_load => {
-                "at full load, a faster system stores more data"
+                "at full load, a faster system stores more data, so growth need not be a \
+                 regression"
             }
             _ if self.is_in_turns => return None,
-            _ if self.is_drawn => "the setup or the load was chosen at random",
+            _ if self.is_drawn => {
+                "the cluster's configuration or the load was chosen at random, so the runs may \
+                 differ by chance"
+            }
             Kind::Cpu if self.has_other_processor => "the runs used different processor models",
             Kind::Failover
             | Kind::Cpu
@@ -99,7 +103,8 @@ impl Conditions {
             _ if !self.is_sealed => MACHINE,
             // The seed draws the time of a sync, and an operation may wait for any number of syncs.
             _ if has_other_disks && (kind == Kind::Latency || follows_pace) => {
-                "each side is a single run, and its seed changes the simulated disks"
+                "each side of the comparison is a single run, and its seed changes the latency \
+                 of the simulated disks"
             }
             _ => return None,
         })

@@ -173,7 +173,7 @@ impl Untested {
     ) -> Vec<Item> {
         let was_idle = |command: &str| controls::was_idle(controls, command, &observed.assertions);
         let commands = observed.test_commands.ineffective(observed.has_own_load, &was_idle);
-        let remedy = "read its output in the report of a run, or allow more runs";
+        let remedy = "read the test command's output in the report of a run, or allow more runs";
         let item = |(name, title)| self.unless_waived(&format!("command:{name}"), title, remedy);
         commands.into_iter().filter_map(item).collect()
     }

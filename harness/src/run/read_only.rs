@@ -16,7 +16,7 @@ const DROPPED_MAX: usize = 200;
 /// The reason why this run can have no such nodes, if there is one.
 pub(crate) fn refusal(description: &Adapter, workload: &Workload) -> Option<&'static str> {
     if description.follows_leader() {
-        return Some("the clients of this system follow the leader");
+        return Some("the clients of this system follow the leader, so none stays with one node");
     }
     let effects = description.effects(workload.name);
     let has_reads = workload.required.iter().any(|f| effects.only_reads(f, &Value::Null));

@@ -221,7 +221,8 @@ impl Space {
             .iter()
             .any(|(name, value)| *part == LeftOut::Setting(format!("{name}={value}")));
         if self.workloads.is_empty() || had_faults && self.faults.is_empty() || is_in_all_runs {
-            let hint = "other --settings, further choices in [hunt], or another `leave-out`";
+            let hint = "use other --settings, add choices in [hunt], or change `leave-out` of the \
+                 accepted finding";
             return Err(BadUsage(format!(
                 "nothing is left to search without {}\nhint: {hint}",
                 part.words()

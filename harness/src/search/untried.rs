@@ -45,7 +45,10 @@ pub(super) fn sentences(state: &State, evaluation: &Evaluation, gaps: &[Gap<'_>]
         list("workloads that never ran under a fault", idle.iter().map(ToString::to_string)),
         list("faults and workloads never combined", with_workloads),
         list("faults never active at the same time", with_faults),
-        list("faults at injection points and workloads never combined", of_windows),
+        list(
+            "pairs of a workload and a fault at an injection point that never ran together",
+            of_windows,
+        ),
         list("faults during which the leader never changed", without_event(ELECTION))
             .filter(|_| coverage.elections > 0),
         list("faults during which no snapshot was installed", without_event(INSTALLATION))

@@ -171,7 +171,10 @@ fn summary(title: &str, Confirmed { account, failed_runs }: &Confirmed) -> Strin
         let basis = match account.usable_rate() {
             Some(rate) => format!("assuming the measured failure rate of {rate} runs"),
             None => {
-                format!("if 1 run in {ASSUMED_ONE_IN} fails; that rate is assumed, not measured")
+                format!(
+                    "assuming that the bug shows in 1 run in {ASSUMED_ONE_IN}; that rate is \
+                     assumed, not measured"
+                )
             }
         };
         text += &line(
@@ -210,7 +213,8 @@ fn result(account: &Confirmation) -> String {
     } else if account.has_enough() {
         return not_seen;
     } else if account.needs_more_injection_points() && account.passed() > 0 {
-        "the scenario's fault no longer begins, and some injection points are untried"
+        "the scenario's fault is no longer triggered, and some other injection points have not \
+         been tried"
     } else {
         "too few runs were conclusive"
     };

@@ -121,8 +121,8 @@ impl Change {
 
     pub(super) fn details(&self) -> String {
         let source = match self.is_from_turns {
-            true => "The median pair of interleaved runs; only a suite run with --last-good or \
-                     --new-baseline clears this regression"
+            true => "Measured in the median pair of interleaved runs of the two versions; only a \
+                 suite run with --last-good or --new-baseline clears this regression"
                 .to_owned(),
             false => {
                 format!("Medians of {} and {} samples", self.baseline.count(), self.now.count())

@@ -23,7 +23,7 @@ pub(super) fn for_system(suite: &mut Suite, subject: &Subject) -> Result<Vec<Ski
         case.record.arguments.retain(|argument| !names_system(argument));
         case.record.arguments.extend(["system", "adapter"].iter().filter_map(stored));
         let reason = if suite.is_built_in && !case.spec.limits.is_empty() {
-            Some("its limits apply only to the built-in store".to_owned())
+            Some("the case's limits apply only to the built-in store".to_owned())
         } else {
             reason_to_skip(&case, suite.is_built_in)?
         };
@@ -58,7 +58,9 @@ fn reason_to_skip(case: &Case, is_built_in: bool) -> Result<Option<String>, BadU
     // The faults of a user's own suite are named on purpose.
     if is_built_in && run.faults.iter().any(|kind| needs_kept_data(&run.description(), kind)) {
         return Ok(Some(
-            "it restarts nodes or needs their disks, but `keeps-data = false`".to_owned(),
+            "the case restarts nodes or needs their disks, but the adapter file has `keeps-data \
+             = false`"
+                .to_owned(),
         ));
     }
     Ok(options_without_effect(&run)

@@ -117,7 +117,9 @@ pub(crate) async fn answered<F: Future<Output = Result<Completion, Failure>>>(
         Ok(Ok(completion)) => return completion,
         Ok(Err(failure)) => failure,
         Err(_) if change.is_open() => Failure::in_doubt("no answer in time"),
-        Err(_) => Failure::without_effect("no answer in time, and no change was requested"),
+        Err(_) => Failure::without_effect(
+            "no answer in time, and no change was requested, so the operation had no effect",
+        ),
     };
     completion(invocation, &failure, &change)
 }

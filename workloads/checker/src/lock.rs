@@ -116,7 +116,8 @@ fn judge(
             Basis::new(
                 compared,
                 summary,
-                "no lock has two tokens that were given, or two that were used",
+                "no lock was granted with a fencing token twice, or used with one twice, so \
+                 there are no tokens to compare",
             )
             .without(acquisitions - tokens, "acquisition", "without a token")
         }

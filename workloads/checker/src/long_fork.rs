@@ -92,7 +92,11 @@ pub(super) fn check(
     let forks = judge.findings.count("long-fork");
     let summary = format!("{} in one order", counted(reads.len() as u64, "read"));
     let valid = Basis::new(reads.len() as u64 - judge.early, summary, "no read saw a write")
-        .without(judge.early + judge.late, "read", "of all writes or none, which show no order");
+        .without(
+            judge.early + judge.late,
+            "read",
+            "that saw all writes or none, and so reveal no order of the writes",
+        );
     let mut check = judge.findings.check("long-fork", spent, valid, measurements);
     if forks > 0 {
         check.broken.push("snapshot-isolation".to_owned());

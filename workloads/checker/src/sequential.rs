@@ -64,7 +64,9 @@ pub(super) fn check_sequential(
                     format!(
                         "After that it looked for write number {earlier}, and did not find it."
                     ),
-                    "That one was written before, so it must be visible before.".to_owned(),
+                    "The client made the missing write first, so a reader that sees the later \
+                     write must see it too."
+                        .to_owned(),
                 ]
             });
         }

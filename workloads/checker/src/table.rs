@@ -255,7 +255,8 @@ const SINGLE: &[CheckerInfo] = &[
     CheckerInfo {
         models: &["lock"],
         property: "fencing",
-        about: "Tokens grow, and none is accepted after a newer one.",
+        about: "Fencing tokens increase with each grant of a lock, and no token is accepted after a \
+             newer one.",
         check: lock::check_fencing,
     },
     CheckerInfo {
@@ -310,7 +311,7 @@ const SINGLE: &[CheckerInfo] = &[
     CheckerInfo {
         models: &["availability"],
         property: "availability",
-        about: "How many operations succeeded, and how long none did.",
+        about: "Reports how many operations succeeded, and the longest time without a success.",
         check: availability::check,
     },
 ];

@@ -41,7 +41,7 @@ pub(super) fn events(mut spans: Vec<Span>) -> Result<Vec<Event>, ReadError> {
             Some(last) if last.time > invocation.time => {
                 return malformed(
                     "one operation of a process at a time",
-                    "one that starts before the previous one has ended",
+                    "an operation that starts before the previous one has ended",
                 );
             }
             Some(_) | None => {}

@@ -104,7 +104,8 @@ fn judge_stream(
 ) -> anyhow::Result<Tally> {
     if watcher.watched() == Watched::Windows {
         output::note(
-            "the latest 20,000 operations are checked together, and up to 100,000 at the end",
+            "this model is checked in windows: the latest 20,000 operations are checked \
+             together, and up to 100,000 at the end",
         );
     }
     let pause = if watcher.watched() == Watched::Registers { PAUSE_OF_REGISTERS } else { PAUSE };

@@ -102,7 +102,7 @@ impl Fault for ClientPause {
             Observation::Confirmed {
                 evidence,
                 summary: format!(
-                    "{} seen to be stopped, {busy} in the middle of an operation",
+                    "{} confirmed as paused, {busy} in the middle of an operation",
                     counted(number as u64, "client")
                 ),
             }

@@ -16,7 +16,7 @@ use crate::footprint::{Footprint, Needs};
 use crate::record::FaultRecord;
 use crate::spec::FaultSpec;
 
-const NO_QUORUM: &str = "it leaves no majority, which --keep-quorum forbids";
+const NO_QUORUM: &str = "the fault leaves no majority, which --keep-quorum forbids";
 
 /// The fault on these nodes. The error is the mistake, in words.
 pub(crate) fn on_nodes(
@@ -156,7 +156,8 @@ impl Partition {
         let connected = if groups.len() == 1 { largest.max(others) } else { largest + others };
         if connected == all {
             return Err(
-                "it cuts nothing, because all nodes are in one group\nhint: partition n1 n2 | n3"
+                "the partition cuts nothing, because all nodes are in one group\nhint: partition \
+                 n1 n2 | n3"
                     .to_owned(),
             );
         }

@@ -114,9 +114,9 @@ impl Fault for Hold {
             self.until_election || matches!(self.route, Route::FromLeader | Route::ToLeader);
         let leader = needs_leader.then(|| context.leader()).flatten();
         let links = all_links(context.nodes).filter(|link| self.route.includes(*link, leader));
-        let link @ (from, to) = links
-            .choose(rng)
-            .ok_or_else(|| Skipped::new("no such link is eligible for this fault"))?;
+        let link @ (from, to) = links.choose(rng).ok_or_else(|| {
+            Skipped::new("no link of the requested kind is eligible for this fault")
+        })?;
         record.description = format!("hold: packets from {from} to {to}");
         record.targets = vec![from, to];
         record.parameters = json!({ "links": link_names([&link]) });

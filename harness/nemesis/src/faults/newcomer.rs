@@ -62,7 +62,8 @@ impl Fault for Newcomer {
         })?;
         let new = nodes[0];
         let absent = nodes[1];
-        record.description = format!("let {new} lead under a new id while {absent} is down");
+        record.description =
+            format!("make {new} the leader under a new member id while {absent} is down");
         record.targets.clone_from(&nodes);
         record.parameters = json!({
             "what": "newcomer-leads",

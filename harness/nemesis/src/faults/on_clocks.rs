@@ -281,7 +281,7 @@ fn ask(
         if Instant::now() >= deadline {
             return match last.filter(|&last| change.fit(last) == Fit::Contradicts) {
                 Some(last) => Err(format!(
-                    "{node} shows {}, which does not match the injected clock fault",
+                    "the clock of {node} shows {}, which does not match the injected clock fault",
                     in_words(last)
                 )),
                 None => Ok(None),

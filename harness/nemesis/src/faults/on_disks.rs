@@ -169,9 +169,10 @@ impl Symptom {
                 Err(error) if error.kind() == io::ErrorKind::StorageFull => {
                     Ok((format!("a new file was refused: {error}"), None))
                 }
-                Err(error) => {
-                    Err(format!("a new file was refused with an unexpected error: {error}"))
-                }
+                Err(error) => Err(format!(
+                    "creating a file to verify the disk fault failed with an unexpected \
+                         error: {error}"
+                )),
                 Ok(()) => Err("a new file was accepted".to_owned()),
             },
             Symptom::FailingWrites => (1..=ATTEMPTS_MAX)

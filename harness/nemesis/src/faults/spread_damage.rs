@@ -171,7 +171,7 @@ impl ActiveFault for Damaged {
                 record.heal_failure = Some(reason.clone());
                 return Observation::Unconfirmed { reason, evidence };
             }
-            "all nodes caught up with the damage in place".to_owned()
+            "all nodes caught up although their files were still damaged".to_owned()
         } else {
             // The check of the recovery decides.
             for node in self.flips.nodes() {

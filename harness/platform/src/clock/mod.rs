@@ -44,7 +44,7 @@ pub trait Clocks: Send + Sync {
     /// # Errors
     /// Fails with the reason if it does not, or if the platform cannot tell.
     fn confirm(&self, _pid: i32) -> Result<String, String> {
-        Err("the platform cannot tell which clock it reads".to_owned())
+        Err("the platform cannot tell which clock the node reads".to_owned())
     }
 
     /// Checks that no process of the node with this main process keeps the machine's clock, apart

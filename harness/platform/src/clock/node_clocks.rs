@@ -49,11 +49,13 @@ impl Clocks for NodeClocks {
     fn confirm(&self, pid: i32) -> Result<String, String> {
         let processes = reach::processes(pid)?;
         match processes.iter().filter(|&&process| reach::has_clock(process)).count() {
-            0 => Err("it runs on the machine's clock\n\
-                      hint: a script must start the server with `exec`"
-                .to_owned()),
+            0 => Err(
+                "the node runs on the machine's clock, which clock faults do not change\nhint: a \
+                 script must start the server with `exec`"
+                    .to_owned(),
+            ),
             count => Ok(format!(
-                "the clock that was set is mapped into {count} of its {} processes",
+                "the node's fake clock is loaded in {count} of its {} processes",
                 processes.len()
             )),
         }

@@ -60,7 +60,9 @@ fn empty(result: io::Result<()>, reply: ReplyEmpty) {
 
 impl Filesystem for FileSystem {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
-        let too_large = |_| io::Error::other("the kernel cannot write so much at once");
+        let too_large = |_| {
+            io::Error::other("the kernel rejects the maximum write size of the FUSE file system")
+        };
         config.set_max_write(WRITE_BYTES_MAX).map(|_| ()).map_err(too_large)
     }
 

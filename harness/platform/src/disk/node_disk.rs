@@ -190,7 +190,8 @@ impl Disk {
         let seen = fs::read_to_string(&probe).map_err(os("read", &probe))?;
         if seen != expected {
             return Err(PlatformError::Unsupported(format!(
-                "the simulated power loss failed: {} has {seen:?} instead of {expected:?}",
+                "the simulated power loss failed: the probe file {} has {seen:?} instead of \
+                 {expected:?}",
                 probe.display()
             )));
         }

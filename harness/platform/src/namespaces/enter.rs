@@ -63,7 +63,10 @@ pub struct Entered {
 #[derive(Debug, thiserror::Error)]
 pub enum EnterError {
     /// A process with several threads cannot create a user namespace.
-    #[error("{0} threads are running; namespaces must be entered first thing in main")]
+    #[error(
+        "cannot enter namespaces while {0} threads are running; main must enter them before it \
+         starts a thread"
+    )]
     Threads(usize),
     /// A system call failed.
     #[error(transparent)]

@@ -194,7 +194,9 @@ impl NodeProcesses {
                 }
             }
             if Instant::now() >= deadline {
-                let what = format!("{node}: wait for {signal} to show in the whole node");
+                let what = format!(
+                    "{node}: wait for {signal} to take effect on all processes of the node"
+                );
                 return Err(PlatformError::timeout(what, EFFECT_TIMEOUT));
             }
         }

@@ -74,7 +74,8 @@ pub(super) fn figures(
                 @for size in [Size::Half, Size::Narrow] { (histograms(&all, scale, size, height)) }
             }
             figure #percentiles {
-                figcaption { "Percentiles, as far as each phase has enough operations" }
+                figcaption { "Latency percentiles of each phase, up to the highest that its number of \
+                     operations supports" }
                 (curves(&all, scale, Size::Half, height - 30.0))
                 (curves(&all, scale, Size::Narrow, HEIGHT_MIN))
                 p.legend { @for distribution in &all { (key(distribution)) } }

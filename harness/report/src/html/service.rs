@@ -52,7 +52,8 @@ pub(super) fn latency(input: &ReportInput<'_>, measurement: &Measurement<'_>) ->
                 details { summary { "Each operation in each phase" } (table(figures, "Phase and operation", &by_both)) }
             }
             @if !by_clients.is_empty() {
-                h3 { "Clients of a healthy majority, of the nodes that a fault hit, and of the others" }
+                h3 { "Clients grouped by their node: in a healthy majority, hit by a fault, or \
+                     neither" }
                 (table(figures, "Phase and clients", &by_clients))
             }
         }

@@ -135,9 +135,11 @@ impl Trigger {
                 "a fault can hit a function only before a call: `before call: NAME`"
             }
             Kind::Role if self.scope == Scope::Thread => {
-                "a change of role cannot be tied to one thread"
+                "a fault triggered by a change of a node's role cannot be tied to one thread"
             }
-            Kind::Role if !self.is_after => "a change of role can only be used with `after`",
+            Kind::Role if !self.is_after => {
+                "a fault can be triggered only `after` a change of a node's role, not before it"
+            }
             Kind::Sync if effect == Effect::Pause && !self.is_after => {
                 "a pause can only follow a sync"
             }

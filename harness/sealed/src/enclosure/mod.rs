@@ -104,7 +104,9 @@ pub(crate) fn enter(
         layers.cover(&entry).map_err(failed("show a folder of /mnt"))?;
     }
     let shown = project::show(&setup.fixed_places.clone().unwrap_or_default(), &mut layers);
-    shown.map_err(failed("show the project and the harness at their fixed paths"))?;
+    shown.map_err(failed(
+        "mount the project and the harness at their fixed paths in the simulation",
+    ))?;
     change_root(&layers.root).map_err(failed("enter the private copy"))?;
     fs::create_dir_all(NODES).map_err(failed("create the folder of the nodes"))?;
     let nodes = File::open(NODES).map_err(failed("open the folder of the nodes"))?;

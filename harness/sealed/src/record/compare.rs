@@ -132,7 +132,8 @@ fn describe(old: &Entry, new: &Entry) -> String {
 fn likely_cause(before: Record, now: Record) -> Option<&'static str> {
     if before.time != now.time || before.arguments != now.arguments {
         return Some(
-            "another build of a program, or an input that does not come from a system call",
+            "another build of a program, or an input that does not come from a system call and \
+             so bypasses the simulator",
         );
     }
     Some(match name(i64::from(now.call)).as_str() {

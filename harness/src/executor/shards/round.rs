@@ -50,7 +50,10 @@ pub(crate) fn without_merged_shards(parts: Vec<Part>, campaigns: &[Merged]) -> U
     }
     let sentence = |(system, name): (&String, String)| {
         let of_system = if system.is_empty() { String::new() } else { format!(" of {system}") };
-        format!("no shard{of_system} has run since the last merge, which had {name}")
+        format!(
+            "no shard{of_system} has run since the last merge, so the results of {name} are out \
+             of date"
+        )
     };
     UnmergedShards { stale: stale.into_iter().map(sentence).collect(), parts }
 }

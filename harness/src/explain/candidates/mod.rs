@@ -280,7 +280,7 @@ pub(super) fn minimise(
         });
     }
     search.drop_steps();
-    search.try_change("steps one after the other, from the start", close_pauses);
+    search.try_change("steps moved to run back to back from the start of the run", close_pauses);
     search.shorten_steps();
     search.try_change("no waits", close_pauses);
     search.reduce_load();

@@ -364,7 +364,7 @@ fn summary_text(
     }
     text.push_str(&format!("candidates    {}\n", searched.text()));
     let rate = match (runs, undecided) {
-        (0, _) => "not run again: stopped, or no time was left".to_owned(),
+        (0, _) => "not run again: the shrinking was interrupted, or no time was left".to_owned(),
         (_, 0) => format!("failed {failed} of {runs} times"),
         _ => format!("failed {failed} of {runs} times, {undecided} undecided"),
     };

@@ -79,7 +79,7 @@ fn without_event(run: &RecordedRun, time: u64) -> String {
         Some(format!("`{}` had lasted {lasted}", fault.description))
     });
     match lasted.collect::<Vec<_>>().as_slice() {
-        [] => "the nodes took a step that they did not log".to_owned(),
+        [] => "the nodes changed their state without logging it".to_owned(),
         faults => format!("{}, and the fault was healed too late", words::list(faults)),
     }
 }

@@ -184,7 +184,10 @@ impl Futures<'_> {
         let answer = match is_avoidable {
             Some(true) => "can still be avoided",
             Some(false) => "every branch is invalid",
-            None => "no branch is valid, but not all have the violation; the search ends",
+            None => {
+                "no branch from this moment is valid, but not all have the original violation; \
+                 the search ends"
+            }
         };
         self.progress.note(&format!("{:>10}  {answer}", words::moment(at)));
         Ok(is_avoidable)

@@ -24,7 +24,7 @@ pub(super) fn render(report: &BugReport<'_>) -> String {
         (details(report))
         (cause(&report.trace))
         @if !report.rare.is_empty() {
-            section { h2 { "Functions that this run called and few others did" } (event_list(&report.rare)) }
+            section { h2 { "Functions that the nodes called in this run, but in few other runs" } (event_list(&report.rare)) }
         }
         (reproduction(report))
     };

@@ -57,7 +57,8 @@ fn add_trace(text: &mut JobSummary, BugReport { trace, .. }: &BugReport<'_>) {
         block(text, &heading, &strike.fault.stack);
         if let Some((outcome, next)) = &strike.without {
             let heading = format!(
-                "The node's next file operations without that fault (that run is {outcome})"
+                "For comparison: the file operations that the node does next when the run is \
+                 repeated without this fault (verdict of that run: {outcome})"
             );
             block(text, &heading, &lines(next));
         }

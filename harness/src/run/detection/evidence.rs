@@ -70,7 +70,8 @@ pub(crate) fn read(run: &Path, results: Option<&Results>) -> Evidence {
     {
         failures.retain(|failure| !is_recovery(failure));
         let reason = format!(
-            "a node does not serve, but `{}` could not be healed, which may be the cause",
+            "a node does not serve, but the fault `{}` could not be healed, which may be the \
+             cause",
             fault.description
         );
         inconclusive_checks.push(InconclusiveCheck::new(

@@ -272,7 +272,7 @@ impl InvalidHistory<'_> {
         };
         let conclusion = match behind.arrives_later {
             true => "A later read shows the missing data, so it was not lost.",
-            false => "No later read shows A, but A may have been overwritten first.",
+            false => "No later read shows the write A, but A may have been overwritten first.",
         };
         Failure {
             may_be_loss: !behind.arrives_later,
@@ -295,7 +295,8 @@ impl InvalidHistory<'_> {
         "B".clone_into(&mut example.operations[1].label);
         example.wrong = vec![1];
         example.explanation = vec![
-            "A was acknowledged before B began, but B does not show A.".to_owned(),
+            "The write A was acknowledged before the read B began, but B does not show A."
+                .to_owned(),
             conclusion,
         ];
         let name = self.check;

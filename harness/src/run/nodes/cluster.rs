@@ -392,7 +392,8 @@ impl Cluster {
             Ok(formed) => formed.map_err(|reason| ClusterError::NotFormed { reason }),
             Err(_) => Err(ClusterError::NotFormed {
                 reason: format!(
-                    "no answer in the {limit:?} that were left of `node.start-timeout`"
+                    "the nodes gave no answer in the {limit:?} that were left of \
+                     `node.start-timeout`"
                 ),
             }),
         }

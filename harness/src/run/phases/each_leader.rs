@@ -57,7 +57,7 @@ fn check(rounds: &[(NodeId, Round)]) -> Option<Check> {
         }
     }
     let leaders = if led.is_empty() { "no node".to_owned() } else { words::list(&led) };
-    let summary = format!("the final reads ran again under {leaders} as leader");
+    let summary = format!("the final reads were repeated with {leaders} as leader");
     if failures.is_empty() {
         return (!led.is_empty()).then(|| Check::new(NAME, Verdict::Valid, summary));
     }

@@ -103,7 +103,7 @@ fn behind(earlier: &States, later: &States) -> Option<String> {
     let (node, state) =
         later.iter().find(|(_, state)| state.is_latest && state.revision < newest.revision)?;
     Some(format!(
-        "{ahead} was at revision {}, and later {node} gave {} as the latest revision",
+        "{ahead} was at revision {}, but later {node} gave the lower revision {} as the latest",
         newest.revision, state.revision
     ))
 }

@@ -60,7 +60,7 @@ pub(crate) fn missing_fault(description: &Adapter, kind: &FaultKind) -> Option<&
         return Some("it needs a client");
     }
     if description.has_services() && !nemesis::aim::can_have(kind, &description.services(0)) {
-        return Some("too many nodes are exempt from it by `spare`");
+        return Some("too many nodes are exempt from this fault by `spare` in the adapter file");
     }
     let fault = OPERATOR_FAULTS.iter().find(|fault| fault.kind == kind)?;
     (!description.has_operator(fault.operator)).then_some(fault.reason)

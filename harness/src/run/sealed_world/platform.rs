@@ -341,7 +341,8 @@ impl Clocks for Sealed {
     }
 
     fn confirm(&self, _: i32) -> Result<String, String> {
-        Ok("the simulator, which provides the time to all its processes, has set its clock"
+        Ok("the simulator has set the node's clock; all processes of the node get their time \
+             from the simulator"
             .to_owned())
     }
 }

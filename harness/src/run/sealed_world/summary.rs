@@ -65,7 +65,10 @@ pub(super) fn limits(outcome: &Outcome) -> Vec<String> {
             places.push(format!("{others} others"));
         }
         let places = words::list(&places);
-        sentences.push(format!("read-only, because no overlay could be mounted: {places}"));
+        sentences.push(format!(
+            "read-only in the simulation, because no overlay file system could be mounted: \
+             {places}"
+        ));
     }
     sentences
 }

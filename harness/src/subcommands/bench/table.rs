@@ -161,7 +161,8 @@ fn notes(report: &Report) -> Vec<String> {
         report.rounds.iter().filter(|round| round.idle_cores > IDLE_CORES_MAX).count() as u64;
     if disturbed > 0 {
         notes.push(format!(
-            "in {} the system that was not measured used more than {IDLE_CORES_MAX} cores",
+            "in {} the other system, which should have been idle, used more than \
+             {IDLE_CORES_MAX} cores",
             counted(disturbed, "measurement")
         ));
     }
@@ -174,7 +175,7 @@ fn notes(report: &Report) -> Vec<String> {
     }
     if report.measured() < report.expected() {
         notes.push(format!(
-            "only {} of {} measurements were made and had a successful operation",
+            "only {} of {} planned measurements finished with at least one successful operation",
             report.measured(),
             report.expected()
         ));

@@ -268,6 +268,9 @@ fn explain(trial: &Trial, reads: Reads, stray: Option<String>) -> Observed {
         (_, Some(stray)) => unnoticed(&stray, FOLDER_HINT),
         (Reads::None, None) if !is_built_in => unnoticed("no result showed the loss", MODEL_HINT),
         (Reads::None, None) if TRANSIENT.contains(&workload.interface) => allowed(),
-        (_, None) => unnoticed("the results were as if nothing had been lost", CLIENT_HINT),
+        (_, None) => unnoticed(
+            "the nodes' data was deleted, but the results were as if nothing had been lost",
+            CLIENT_HINT,
+        ),
     }
 }

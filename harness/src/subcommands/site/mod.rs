@@ -174,6 +174,10 @@ fn run_files(
     files.retain(|file| exported::is_exported(&run, file));
     let size = install::size_of(&files, results)?;
     anyhow::ensure!(size <= spare_bytes(site), "the disk is nearly full");
-    anyhow::ensure!(size <= free, "its {} bytes do not fit into --max-size", words::count(size));
+    anyhow::ensure!(
+        size <= free,
+        "the run's {} bytes do not fit into --max-size",
+        words::count(size)
+    );
     Ok((files, size))
 }

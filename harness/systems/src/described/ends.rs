@@ -35,8 +35,8 @@ impl Adapter {
                 None => "give it `may-finish = true`".to_owned(),
             };
             sentences.push(format!(
-                "{} ended with status 0{circumstance}, and the file does not say whether it may: \
-                 {line}, or `false` if it must stay up",
+                "{} ended with status 0{circumstance}, and the adapter file does not say whether \
+                 it may: {line}, or `false` if it must stay up",
                 service.name
             ));
         }

@@ -112,7 +112,7 @@ fn client(adapter: &Adapter) -> Result<(), Mistake> {
     require(
         !client.concurrent,
         "client.concurrent",
-        "it applies only to a client program, not to a built-in protocol",
+        "this field applies only to a client program, not to a built-in protocol",
     )?;
     match protocol::protocol(name) {
         Some(_) => Ok(()),
@@ -164,7 +164,7 @@ fn operators(adapter: &Adapter) -> Result<(), Mistake> {
         return require(
             !has_commands,
             "operators.protocol",
-            "it cannot be combined with commands in the file",
+            "a built-in admin protocol cannot be combined with commands in the adapter file",
         );
     }
     let needs = [

@@ -37,8 +37,9 @@ impl Adapter {
                 return Err(Mistake::new(format!("{field}.addresses"), reason));
             }
         }
-        let too_small =
-            || Mistake::new("network.subnet", "it is too small for the nodes and the harness");
+        let too_small = || {
+            Mistake::new("network.subnet", "the subnet is too small for the nodes and the harness")
+        };
         let mut free = subnet.addresses().filter(|address| !taken.contains(address));
         // In a subnet of Docker the machine has the first address.
         let harness =

@@ -116,7 +116,8 @@ impl Adapter {
         }
         let mut sentences = vec![match self.has_commands_in(service) {
             true => guess(
-                "is a server with test commands: a kill can prevent `finally_`",
+                "is a server with test commands: killing it can keep its `finally_` commands \
+                 from running",
                 "load = true",
             ),
             false if self.may_finish(service) => match section.may_finish {
@@ -144,7 +145,7 @@ impl Adapter {
                 && self.declared_services().iter().any(has_same_image) =>
             {
                 sentences.push(guess(
-                    "is no peer of the other services with its image",
+                    "is not treated as a replica of the other services with its image",
                     "group = \"NAME\"",
                 ));
             }
@@ -156,7 +157,8 @@ impl Adapter {
                 && !section.not_data.contains(&mount.path)
             {
                 let role = format!(
-                    "shares {} in memory, so its disk faults do not count if files change there",
+                    "shares the folder {} in memory, where disk faults have no effect, so its \
+                     disk faults do not count if files change there",
                     mount.path
                 );
                 sentences.push(guess(&role, &format!("not-data = [{:?}]", mount.path)));

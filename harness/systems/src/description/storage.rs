@@ -196,7 +196,8 @@ impl Adapter {
         let results = resolved(&std::path::absolute(results)?);
         if sources.contains(&results) {
             return Err(io::Error::other(
-                "a container mounts this folder, so the results would be copied into themselves",
+                "a container mounts the results folder, so the results would be copied into \
+                 themselves",
             ));
         }
         let is_marked = || results.ancestors().any(|folder| folder.join(RESULTS_MARKER).exists());

@@ -81,7 +81,7 @@ pub(super) fn check(adapter: &Adapter) -> Result<Named, Mistake> {
         checker.expression(&machine, &field, Some(expression))?;
         machine.evaluate(&field, expression)?;
         if machine.get(name).is_none() {
-            return Err(Mistake::new(field, "it may use only the variables above it"));
+            return Err(Mistake::new(field, "a variable may use only the variables above it"));
         }
     }
     for service in adapter.declared_services() {

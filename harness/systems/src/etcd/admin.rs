@@ -265,7 +265,10 @@ impl Operators {
                 }
                 let needed = ENTRIES_KEPT + self.snapshot_entries + BATCH;
                 leader.append(needed.saturating_sub(behind)).await?;
-                Ok(format!("the log has grown by {needed} entries since the last one of {last}"))
+                Ok(format!(
+                    "the leader's log has grown by {needed} entries since the last entry of \
+                     {last}"
+                ))
             }
             AdminAction::ChangeMembers(change) => {
                 leader.change_members(nodes, change).await?;

@@ -68,9 +68,10 @@ fn not_sequential(model: &str, key: &Option<Value>, history: &History<'_>) -> Ou
     match all_explained(&all, &start, Kept::Process) {
         Some(false) => Outcome::Confirmed,
         Some(true) => Outcome::Refuted("an order explains the operations".to_owned()),
-        None => {
-            Outcome::Unproved("the verifier tries all orders only on short histories".to_owned())
-        }
+        None => Outcome::Unproved(
+            "the history is too long for the verifier to try every order of its operations"
+                .to_owned(),
+        ),
     }
 }
 

@@ -47,7 +47,8 @@ pub(super) fn verify_cycle(
         // The cycle may have been reported in addition to the anomaly that violates the property.
         Some(false) => Outcome::Unproved(format!("{property} does not forbid such a cycle")),
         None => Outcome::Unproved(format!(
-            "its edges are right, but the verifier does not know which cycles {property} forbids"
+            "the cycle's edges are right, but the verifier does not know which cycles {property} \
+             forbids"
         )),
     }
 }

@@ -92,7 +92,10 @@ fn replay(
     for &index in &witness.order {
         let operation = history.get(index).ok_or(format!("event {index} is not an invocation"))?;
         if operation.outcome == Ended::Fail {
-            return Err(format!("event {index} failed, so that it had no effect"));
+            return Err(format!(
+                "event {index} is in the order that the evidence gives, but it failed, so it had \
+                 no effect"
+            ));
         }
         if !seen.insert(index) {
             return Err(format!("event {index} occurs twice"));

@@ -83,7 +83,8 @@ pub fn verify(evidence: &Evidence, operations: &[Operation]) -> Verification {
     let outcome = match refuted.or(confirmed).or(findings.first()) {
         Some(finding) => finding.outcome.clone(),
         None => Outcome::Unproved(
-            "the evidence holds neither orders, sets, cycles nor claims".to_owned(),
+            "the evidence has nothing to verify: no orders, sets of operations, cycles or claims"
+                .to_owned(),
         ),
     };
     Verification { findings, outcome }
@@ -125,7 +126,8 @@ fn verify_invalid(
             }
             (None, _) => unknown_model(evidence),
             (_, property) => Outcome::Unproved(format!(
-                "sets of operations are tried for linearizability, not {property}"
+                "a set of operations can be verified as a counterexample only for \
+                 linearizability, not {property}"
             )),
         },
     });

@@ -249,7 +249,11 @@ impl Key {
             return Ok(());
         }
         if depth > self.groups.len() {
-            return Err(vec!["cas operations replace each other's values in a circle.".to_owned()]);
+            return Err(vec![
+                "The cas operations form a cycle: each replaces the value that another one \
+                 wrote."
+                    .to_owned(),
+            ]);
         }
         if let Some((expected, invoked, process)) = self.group(group).replaces.clone() {
             let Some(&before) = self.values.get(&expected) else {

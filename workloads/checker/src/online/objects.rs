@@ -113,7 +113,10 @@ impl Objects {
             is_new: false,
         });
         if object.waiting.len() >= WAITING_MAX {
-            object.stop(format!("an operation was open for more than {WAITING_MAX} events"));
+            object.stop(format!(
+                "an operation was still incomplete after more than {WAITING_MAX} events, which \
+                 is too long for a streaming check"
+            ));
         }
         if object.end.is_none() {
             object.waiting.push_back(Waiting {

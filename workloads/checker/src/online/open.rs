@@ -41,7 +41,8 @@ impl OpenOperations {
                     .refuse(event, "belongs to a process that already has an open operation");
             }
             if self.operations.len() >= OPEN_MAX {
-                return self.refuse(event, "begins an operation while too many are open");
+                return self
+                    .refuse(event, "begins an operation while too many others are incomplete");
             }
             let operation = self.operations.entry(process).or_insert(invoked(event, process));
             return Paired::Invoked(operation);

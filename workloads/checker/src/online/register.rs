@@ -149,7 +149,8 @@ impl Record {
             self.open.iter().position(|open| open.invoke_index == operation.invoke_index);
         let Some(position) = position else {
             if operation.outcome == Outcome::Fail {
-                let why = "an operation failed long after it was taken to have had an effect";
+                let why = "an operation failed long after the streaming check had assumed that it took \
+                     effect";
                 results.doubt(self.key.as_ref(), why);
             }
             return false;
@@ -409,7 +410,7 @@ fn explanation(operations: &[Operation], start: &Start, budget: &dyn Budget) -> 
     let check = check_encoded(operations, &CheckOptions::default(), budget, &encode);
     match check.ok().and_then(|check| check.counterexamples.into_iter().next()) {
         Some(counterexample) => counterexample.explanation,
-        None => vec!["No order of the operations up to this event gives their results.".into()],
+        None => vec!["No order of the operations up to this event explains their results.".into()],
     }
 }
 

@@ -69,7 +69,10 @@ impl Registers {
                 if !self.has_forgotten {
                     return Rest::initial(self.initial.clone());
                 }
-                self.results.doubt(None, "there are too many keys to remember their values");
+                self.results.doubt(
+                    None,
+                    "there are too many keys for the streaming check to remember their values",
+                );
                 Rest::unknown()
             });
             Record::new(key.clone(), rest)

@@ -164,7 +164,8 @@ fn earlier(known: &mut Option<(u64, usize)>, completed: u64, position: usize) {
 fn unsuitable(operation: &Operation) -> UnsuitableOperation {
     UnsuitableOperation {
         index: operation.invoke_index,
-        expected: "add with an element, or read with a list of elements as its result",
+        expected: "an `add` operation with an element, or a `read` operation with a list of elements \
+             as its result",
         got: format!(
             "{} {} -> {}",
             operation.f,

@@ -54,8 +54,8 @@ pub(crate) fn check(
         counted(watches, "watch"),
         counted(delivered, "change")
     );
-    let lack =
-        "no watch delivered a change, two bookmarks, or one after a revision that it asked for";
+    let lack = "no watch delivered anything to check: a change, two bookmarks (progress notifications), \
+         or a bookmark after the requested revision";
     let valid = Basis::new(delivered + bookmarks, summary, lack).without(
         silent,
         "watch",

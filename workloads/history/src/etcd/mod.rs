@@ -96,8 +96,8 @@ impl<'a> EtcdReader<'a> {
         if translation.split > 0 {
             let requests = counted(translation.split, "request");
             self.notes.push(format!(
-                "{requests} with several steps or keys: each is checked by \
-                                     itself, not their atomicity"
+                "{requests} with several steps or keys: each step is checked by itself, so their \
+                 atomicity is not checked"
             ));
         }
         self.notes.append(&mut translation.notes);

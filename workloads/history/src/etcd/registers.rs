@@ -41,7 +41,10 @@ pub(super) fn translate(
             .filter_map(|held| Some((&held.key, keys.expected(held)?)))
             .collect();
         let unjudged = effects.other_conditions + effects.held.len() - conditions.len();
-        translation.leave_out("conditions that failed, or whose value is not known", unjudged);
+        translation.leave_out(
+            "transaction conditions that failed, or that compare with an unknown value",
+            unjudged,
+        );
         for effect in &effects.parts {
             let (key, new) = match *effect {
                 Effect::Read(range, answer) => {
@@ -84,7 +87,8 @@ fn expect_all_writers(all: &[Effects<'_>], translation: &mut Translation) -> Res
         return Ok(());
     }
     let gap = format!(
-        "the store reached revision {latest}, but the requests make at most {}",
+        "the store reached revision {latest}, but the recorded requests can raise it to at most \
+         {}",
         writes + 1
     );
     let puts = all.iter().flat_map(|effects| &effects.parts).filter_map(|effect| match effect {
@@ -182,7 +186,7 @@ impl<'r> Keys<'r> {
             _ => &range.end,
         };
         if self.absences > ABSENCES_MAX {
-            translation.leave_out("range reads, for the keys that they did not return", 1);
+            translation.leave_out("the absence of keys from the results of range reads", 1);
             return reads;
         }
         // A zero byte as the end stands for all further keys.

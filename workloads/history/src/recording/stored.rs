@@ -24,7 +24,10 @@ pub(super) fn adopt(operations: &mut [Operation]) -> Option<String> {
     for write in operations.iter_mut().filter(|operation| is_changed(operation)) {
         write.invoked = write.result.clone();
     }
-    Some(format!("{writes} completed with another value; reads return that value, so it is taken"))
+    Some(format!(
+        "{writes} completed with another value than was invoked; reads return that value, so it \
+         is taken as the one written"
+    ))
 }
 
 fn is_changed(Operation { f, outcome, invoked, result, .. }: &Operation) -> bool {

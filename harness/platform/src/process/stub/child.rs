@@ -41,7 +41,7 @@ pub(super) fn step_name(kind: i32) -> &'static str {
         FORK => "fork the main process",
         EXEC => "execute the program",
         SET_CLOCK => "give it a clock",
-        MACHINE => "give it its own /tmp, /dev/shm and IPC namespace",
+        MACHINE => "give the node its own /tmp, /dev/shm and IPC namespace",
         _ => "start",
     }
 }

@@ -19,8 +19,10 @@ impl Cluster {
         let exits = Vec::from_iter(self.covered_exits.lock().iter().map(|(&node, &count)| {
             format!("{node} of {} ({})", self.service_of(node).name, words::counted(count, "time"))
         }));
-        let summary =
-            format!("restarted by policy after an exit with an error: {}", exits.join(", "));
+        let summary = format!(
+            "restarted under their restart policy after an exit with an error: {}",
+            exits.join(", ")
+        );
         (!exits.is_empty()).then(|| Check::new(crate::failure::ENDS, Verdict::Valid, summary))
     }
 

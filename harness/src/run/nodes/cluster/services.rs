@@ -22,7 +22,7 @@ const CRASH_LOOP_MAX: Duration = Duration::from_secs(15);
 /// Pause between two sentences about a slow start, and the file in a run that has the latest sentence.
 pub(crate) const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) const WAITING: &str = "waiting.txt";
-const SETUP_HINT: &str = "if none does, set `tests.reports-setup = false`";
+const SETUP_HINT: &str = "if no program is meant to report it, set `tests.reports-setup = false`";
 
 /// How far the first start of a service has come.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -260,7 +260,9 @@ impl Cluster {
     }
 
     async fn await_first_node(&self, node: NodeId) -> Result<(), ClusterError> {
-        self.starting.lock().insert(node, "the other nodes start once it is the leader".to_owned());
+        self.starting
+            .lock()
+            .insert(node, "the other nodes start once this node is the leader".to_owned());
         let ready = async {
             while !self.system.is_first_node_ready(&self.addresses()).await {
                 sleep(super::POLL_INTERVAL).await;

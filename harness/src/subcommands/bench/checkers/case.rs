@@ -79,7 +79,9 @@ pub(super) fn measure(case: &Case, time: Duration, bytes: usize) -> Result<Measu
     let Some(history) = case.history()? else {
         return Ok(Measured {
             verdict: None,
-            summary: format!("the violation could not be planted with {SEEDS_MAX} seeds"),
+            summary: format!(
+                "no history with the intended violation could be generated in {SEEDS_MAX} seeds"
+            ),
             operations: 0,
             cpu_seconds: 0.0,
             history_bytes: 0,

@@ -168,7 +168,11 @@ pub(super) fn table(rows: &[Row], missing: &[String], porcupine: Option<&str>) -
         rows.len() - right - wrong
     );
     if let Some(highest) = rows.iter().filter_map(|row| row.growth).max_by(f64::total_cmp) {
-        let _ = writeln!(text, "the time grows with the size to the power of {highest:.2} at most");
+        let _ = writeln!(
+            text,
+            "checking time grows with the size of the history to the power of {highest:.2} at \
+             most"
+        );
     }
     if !missing.is_empty() {
         let _ = writeln!(text, "no checker for: {}", missing.join(", "));

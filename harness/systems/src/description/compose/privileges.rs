@@ -49,7 +49,10 @@ impl ServiceTranslation<'_, '_> {
             let key = format!("sysctls.{name}");
             match HARMLESS_SETTINGS.iter().any(|part| name.contains(part)) {
                 true => self.ignore(&key, "the container gets the kernel's default"),
-                false => self.refuse(&key, "it cannot be set, and results could differ without it"),
+                false => self.refuse(
+                    &key,
+                    "this kernel parameter cannot be set, and results could differ without it",
+                ),
             }
         }
     }
@@ -81,7 +84,10 @@ impl ServiceTranslation<'_, '_> {
         let mut limits = Map::new();
         for (name, limit) in entries(&self.service["ulimits"]) {
             if name == "nproc" {
-                self.ignore("ulimits.nproc", "it would count processes outside of the run");
+                self.ignore(
+                    "ulimits.nproc",
+                    "this limit would also count processes outside of the run",
+                );
             } else {
                 // Compose does not print a limit of 0.
                 let both = ["soft", "hard"].map(|kind| limit[kind].as_i64().unwrap_or(0));

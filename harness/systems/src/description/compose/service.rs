@@ -105,7 +105,7 @@ impl<'a, 'b> ServiceTranslation<'a, 'b> {
         let service = self.service;
         self.set("literal", true);
         if service["command"] == json!([]) && service["entrypoint"].is_null() {
-            self.refuse("command", "an empty value is supported only together with `entrypoint`");
+            self.refuse("command", "an empty command is supported only together with `entrypoint`");
         }
         self.set("entrypoint", service["entrypoint"].clone());
         self.set("start", service["command"].clone());
@@ -119,7 +119,7 @@ impl<'a, 'b> ServiceTranslation<'a, 'b> {
         self.copy("working-folder", "working_dir");
         if service["tty"] == true {
             self.set("stdin", "terminal");
-            self.note("tty", "applies to stdin only: stdout and stderr go to the log");
+            self.note("tty", "the terminal applies to stdin only: stdout and stderr go to the log");
         } else if service["stdin_open"] == true {
             self.set("stdin", "open");
         }

@@ -116,7 +116,8 @@ fn future_read(
         let lines = vec![
             format!("T1 read {key} = {}.", words::list(read)),
             format!("Only after that T1 itself appended {} to {key}.", words::plain(element)),
-            "Nobody else did, so it read its own future.".to_owned(),
+            "No other transaction appended that element, so T1 read its own future write."
+                .to_owned(),
         ];
         let kind = Kind::FutureRead;
         words::anomaly(transactions, kind, &[append.key], &[transaction], vec![], lines)

@@ -95,9 +95,13 @@ fn never_written(
             format!("No transaction ever tried to write {text} to {key}."),
         ];
         lines.push(if readers.len() > 1 {
-            format!("T2 read yet another value that nobody wrote, and {key} began with only one.")
+            format!(
+                "T2 read a second value that nobody wrote, and {key} can have only one initial \
+                 value."
+            )
         } else {
-            "It is not the initial value either, which --initial sets.".to_owned()
+            "The value that was read is not the initial value either, which --initial sets."
+                .to_owned()
         });
         words::anomaly(transactions, Kind::ThinAirRead, &[read.key], readers, vec![], lines)
     });
