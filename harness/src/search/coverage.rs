@@ -153,7 +153,7 @@ impl Coverage {
         self.counts = FaultCounts::default();
     }
 
-    /// Such as `400 were scheduled, of which 3 were skipped and 9 waited for an event that never came`.
+    /// Such as `400 scheduled, of which 3 were skipped and 9 waited for an event that never came`.
     pub(super) fn totals(&self) -> Option<String> {
         let [due, skipped, missed] =
             [self.counts.due, self.counts.skipped, self.counts.missed_events].map(words::count);
@@ -167,7 +167,7 @@ impl Coverage {
         };
         (self.counts.due > 0).then(|| {
             format!(
-                "{due} were scheduled, of which {skipped} {were} skipped{unconfirmed} and {missed} waited for an event that never came{}",
+                "{due} scheduled, of which {skipped} {were} skipped{unconfirmed} and {missed} waited for an event that never came{}",
                 changes.unwrap_or_default()
             )
         })

@@ -71,7 +71,7 @@ fn run(dir: &TestFolder, world: &str, fault: &str, code: i32) -> String {
     fs::write(dir.path().join("steps.toml"), scenario).expect("the folder is ours");
     let ended = dir.run(&["--adapter=mine.toml", "--scenario=steps.toml"]);
     ended.assert_code(code);
-    ended.stdout
+    ended.stdout + &ended.details
 }
 
 fn survives(world: &str, fault: &str) {

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
+use report::numbers::FunctionCounts;
 use tempfile::TempDir;
 use test_runner::ordinary_user;
 
@@ -218,12 +219,28 @@ impl Running<'_> {
     pub(crate) fn wait(mut self) -> Ended {
         self.until_within(END_TIMEOUT, "the end", |_| false);
         let read = |path| fs::read_to_string(path).unwrap_or_default();
+        let stdout = read(&self.stdout);
         Ended {
             status: self.child.wait().expect("it is our child"),
-            stdout: read(&self.stdout),
+            details: details(self.dir.path(), &stdout).unwrap_or_default(),
+            stdout,
             stderr: read(&self.stderr),
         }
     }
+}
+
+/// See [`Ended::details`]. `stdout` names the report of the run, relative to `folder`.
+fn details(folder: &Path, stdout: &str) -> Option<String> {
+    let report = stdout.lines().find_map(|line| line.strip_prefix("report      "))?;
+    let file = fs::read(folder.join(report).with_file_name("results.json")).ok()?;
+    let results: report::results::Results = serde_json::from_slice(&file).ok()?;
+    let mut lines =
+        Vec::from_iter(results.checks.iter().map(|it| format!("{}: {}", it.name, it.summary)));
+    let sum = |part: fn(&FunctionCounts) -> u64| results.operations.iter().map(part).sum::<u64>();
+    let [ok, fail, info] = [sum(|it| it.ok), sum(|it| it.fail), sum(|it| it.info)];
+    lines.push(format!("{} ({ok} ok, {fail} fail, {info} info)", ok + fail + info));
+    lines.push(results.recovery.summary);
+    Some(lines.join("\n") + "\n")
 }
 
 impl Drop for Running<'_> {
@@ -241,9 +258,17 @@ pub(crate) struct Ended {
     status: ExitStatus,
     pub(crate) stdout: String,
     pub(crate) stderr: String,
+    /// What the terminal summary of a run leaves to `results.json`: a line for each check, the counts of
+    /// the operations, and the recovery.
+    pub(crate) details: String,
 }
 
 impl Ended {
+    /// The output together with the [`Ended::details`].
+    pub(crate) fn said(&self) -> String {
+        [&*self.stdout, &self.stderr, &self.details].concat()
+    }
+
     /// The exit code. None if a signal ended the process.
     pub(crate) fn code(&self) -> Option<i32> {
         self.status.code()
@@ -251,7 +276,7 @@ impl Ended {
 
     #[track_caller]
     pub(crate) fn assert_code(&self, code: i32) {
-        let Ended { status, stdout, stderr } = self;
+        let Ended { status, stdout, stderr, .. } = self;
         assert_eq!(self.code(), Some(code), "{status}\n{stdout}\n{stderr}");
         // A panic of the harness begins a line. A node's panic is quoted inside a line.
         let is_own_panic =

@@ -142,7 +142,7 @@ fn no_file_has_the_value_of_a_variable() {
         .unwrap_or_else(|| panic!("only the command has written it: {found}"));
 
     let replay = format!("replay site{run}");
-    project.expect(1, &replay, &["system calls   the same"]);
+    project.expect(1, &replay, &["history.jsonl  the same, byte for byte"]);
     project.write(".env", "PASSWORD=another");
     project.expect(
         1,

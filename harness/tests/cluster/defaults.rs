@@ -108,7 +108,7 @@ fn a_run_of_a_search_ends_at_a_panic() {
 fn an_exit_that_a_fault_excuses() {
     let dir = folder_with("gives-up");
     let run = format!("{RESTART} --faults=disk-full --stop-at-crash");
-    expect(&dir, 0, &run, "Valid (exit code 0)");
+    expect(&dir, 0, &run, "crash: no node");
     let faults = dir.only_run().installed("disk-full");
     assert!(faults.iter().any(|it| it.to_string().contains(" exited (")), "{faults:?}");
 }
@@ -118,7 +118,7 @@ fn panics_and_disk_errors() {
         |fault: &str| format!("{RESTART} --faults={fault} --stop-at-crash --recovery-limit=3s");
     for fault in ["disk-full", "disk-error"] {
         let dir = folder_with("disk-panic");
-        expect(&dir, 0, &run(fault), "Valid (exit code 0)");
+        expect(&dir, 0, &run(fault), "crash: no node");
         let faults = dir.only_run().installed(fault);
         assert!(faults.iter().any(|it| it.to_string().contains("with a panic")), "{faults:?}");
     }

@@ -99,7 +99,7 @@ const QUIET: &str = "--faults=none --time-limit=2s";
 
 #[track_caller]
 fn assert_says(ended: &Ended, text: &str) {
-    let printed = format!("{}{}", ended.stdout, ended.stderr);
+    let printed = ended.said();
     assert!(printed.contains(text), "{text:?} in {printed}");
 }
 

@@ -201,7 +201,8 @@ fn mistakes_of_commands_are_named() {
         "operators.transfer",
         "operators.remove",
     ];
-    let texts = ["no banner", "no space", "no node other than n1 is the leader", "n3 is no member"];
+    let texts =
+        ["no banner", "no space", "no node other than n1 is the leader", "n3 is not a member"];
     let ended = check(&[(ADAPTER, "", commands)], &failed, &texts);
     for part in ["operators.members", "fault harmless"] {
         assert!(parts(&ended, "ok").contains(&part), "{part} in {}", ended.stdout);

@@ -94,7 +94,7 @@ fn an_episode_can_wait_for_the_recovery() {
         "1700ms for 100ms: kill one, after answer",
     ];
     let (_, fixed) = run(&format!("{options} --episodes"), &steps, 0);
-    assert!(fixed.stdout.contains("pause: 1 skipped"), "{}", fixed.stdout);
+    assert!(fixed.details.contains("pause: 1 skipped"), "{}", fixed.stdout);
 
     let (dir, _) = run(&format!("{options} --await-recovery"), &steps, 0);
     let milliseconds = |time: &serde_json::Value| time.as_u64().expect("it is a time") / 1_000_000;

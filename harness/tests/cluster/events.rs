@@ -130,7 +130,7 @@ fn a_step_that_cannot_work_says_why() {
         ("soon", "a step is `TIME for TIME"),
         ("1s for 1s: wipe one, after sync", "only kill, power-loss"),
         ("1s for 1s: kill one, after sync of n4", "no node n4"),
-        ("1s for 1s: kill one, after fsync", "is no event"),
+        ("1s for 1s: kill one, after fsync", "is not a valid event"),
     ] {
         let (_, refused) = run(&options, &[step], 254);
         assert!(refused.stderr.contains(part), "{}", refused.stderr);
@@ -200,7 +200,7 @@ fn each_node_leads_and_one_only_reads() {
     let more = "--final-reads=each-leader --read-only-nodes=1 --compare-every=500ms";
     let (dir, ended) = run(&format!("{STORE} --time-limit=3s {more}"), &[], 0);
     for part in ["under n1, n2 and n3 as leader", "comparisons showed no difference"] {
-        assert!(ended.stdout.contains(part), "{}", ended.stdout);
+        assert!(ended.details.contains(part), "{}", ended.details);
     }
     let history = history(&dir.only_run());
     let writes =

@@ -78,7 +78,7 @@ impl Server {
         let dir = self.describe();
         let ended = dir.run(&Vec::from_iter(usual.split(' ').chain(options.iter().copied())));
         ended.assert_code(code);
-        assert!(ended.stdout.contains(said), "{said:?} in {}", ended.stdout);
+        assert!(ended.said().contains(said), "{said:?} in {}", ended.stdout);
         dir
     }
 }

@@ -68,7 +68,7 @@ fn start<'a>(dir: &'a TestFolder, line: &str) -> Running<'a> {
 pub(crate) fn expect(dir: &TestFolder, code: i32, line: &str, said: &str) -> Ended {
     let ended = start(dir, line).wait();
     ended.assert_code(code);
-    assert!(ended.stdout.contains(said) || ended.stderr.contains(said), "{said:?} in {ended:?}");
+    assert!(ended.said().contains(said), "{said:?} in {ended:?}");
     ended
 }
 

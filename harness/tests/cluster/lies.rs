@@ -156,7 +156,7 @@ fn run(&(_, switch, options, code, texts): &Case) {
         options.join(" ")
     );
     let ended = dir.expect_run(code, &arguments.split(' ').collect::<Vec<_>>());
-    let printed = ended.stdout + &ended.stderr + &dir.only_run().text("results.json");
+    let printed = ended.said();
     for text in texts {
         assert!(printed.contains(text), "{text:?} in {printed}");
     }

@@ -425,7 +425,7 @@ fn a_refused_call_is_no_finding() {
     hunt.interrupt();
     let ended = hunt.wait();
     ended.assert_code(2);
-    assert_has(&ended.stdout, &["findings    0", "suspected   1", "refused ptrace of python3"]);
+    assert_has(&ended.stdout, &["findings    0", "suspected   1", "not support ptrace of python3"]);
 }
 
 fn a_page_has_the_last_words() {

@@ -186,7 +186,7 @@ fn a_weak_machine() {
     );
     let ended = expect(&dir, 2, &format!("{HUNT} --world=sealed"), "lacks namespaces");
     assert!(!ended.stderr.contains("does not work"), "{ended:?}");
-    expect(&dir, 0, "doctor", "sealed world        no");
+    expect(&dir, 0, "doctor", "simulation          no");
     edit(&dir, "mine.toml", "node.own-ports = false", "");
     expect(&dir, 2, "doctor --adapter=mine.toml", "lacks namespaces");
 }

@@ -115,7 +115,7 @@ impl Project {
             .env("PATH", &self.path);
         let ended: Ended = self.dir.start_command(command).wait();
         ended.assert_code(code);
-        let printed = ended.stdout + &ended.stderr;
+        let printed = ended.said();
         for text in texts {
             assert!(printed.contains(text), "{text:?} is not in:\n{printed}");
         }

@@ -193,7 +193,7 @@ fn etcd_is_compacted_and_compared() {
     let run = run_scenario(&dir, scenario, 0);
     assert_eq!((run.installed("snapshot").len(), run.installed("transfer").len()), (1, 1));
     assert!(run.text("nodes/n1/log").contains("finished scheduled compaction"));
-    let judged_again = dir.run(&["report", run.path()]).stdout;
+    let judged_again = dir.run(&["report", run.path()]).details;
     assert!(judged_again.contains("replicas: 3 nodes have the same"), "{judged_again}");
 }
 
@@ -452,6 +452,6 @@ fn a_search_is_continued() {
     let told = format!("runs        {} in ", runs());
     assert!(second.stdout.contains(&told), "{}", second.stdout);
     assert!(second.stdout.contains(" and 0 could not be started"), "{}", second.stdout);
-    assert!(fs::read_to_string(folder.join("index.html")).is_ok_and(|it| it.contains(" in etcd")));
+    assert!(fs::read_to_string(folder.join("index.html")).is_ok_and(|it| it.contains(" of etcd")));
     dir.run(&["hunt", "--continue", "results"]).assert_code(254);
 }

@@ -4,6 +4,7 @@ use std::fmt::Write;
 use std::fs;
 use std::path::Path;
 
+use crate::FixedPlaces;
 use crate::api::places::host_name;
 use crate::clock::{SECOND, WALL_START};
 use crate::enclosure::{processor_list, processor_mask};
@@ -111,7 +112,7 @@ impl World {
             "stat" if process == "1" => task_statistics(&format!("1 (init){}", " 0".repeat(50))),
             "stat" => task_statistics(&read()?),
             "status" => task_status(&read()?, self.schedule.processors() as usize),
-            "maps" => maps(&read()?),
+            "maps" => maps(&read()?, &self.fixed_places.clone().unwrap_or_default()),
             _ if !path.exists() => return Ok(None),
             "statm" => "50000 5000 2000 10 0 5000 0\n".to_owned(),
             "schedstat" => "0 0 0\n".to_owned(),
@@ -178,13 +179,17 @@ fn task_status(real: &str, processors: usize) -> String {
 }
 
 /// A memory map without the numbers of devices and files, and without the pages that differ between kernels.
-fn maps(real: &str) -> String {
+fn maps(real: &str, places: &FixedPlaces) -> String {
     let is_of_kernel = |line: &str| line.contains(" [vvar") || line.ends_with(" [vsyscall]");
     let lines = real.lines().filter(|line| !is_of_kernel(line)).map(|line| {
         let words: Vec<&str> = line.splitn(6, ' ').collect();
         match words.as_slice() {
             [range, rights, offset, _, _, file] => {
-                format!("{range} {rights} {offset} 00:01 1 {}\n", file.trim_start())
+                // In a replay with kept files, one overlay lies on another. Linux 6.18 then shows the path
+                // of a file in the lower overlay, instead of the fixed path at which it is mounted.
+                let file = Path::new(file.trim_start());
+                let file = if file.starts_with("/mnt") { file.into() } else { places.inside(file) };
+                format!("{range} {rights} {offset} 00:01 1 {}\n", file.display())
             }
             _ => format!("{line}\n"),
         }
