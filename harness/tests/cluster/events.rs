@@ -199,7 +199,7 @@ fn an_ending_shows_lost_data() {
 fn each_node_leads_and_one_only_reads() {
     let more = "--final-reads=each-leader --read-only-nodes=1 --compare-every=500ms";
     let (dir, ended) = run(&format!("{STORE} --time-limit=3s {more}"), &[], 0);
-    for part in ["under n1, n2 and n3 as leader", "comparisons showed no difference"] {
+    for part in ["with n1, n2 and n3 as leader", "comparisons showed no difference"] {
         assert!(ended.details.contains(part), "{}", ended.details);
     }
     let history = history(&dir.only_run());

@@ -220,6 +220,11 @@ pub(crate) fn compare(before: &Path, now: &Path) -> io::Result<Repetition> {
     }
     lines.push(match sealed::compare(&calls(before), &calls(now))? {
         None => "system calls   the same".to_owned(),
+        // The comparison names a memory map only if no other call differs. With kept files, some kernels
+        // show a library in that map under the path that it has in a lower overlay.
+        Some(difference) if is_exact && difference.sentence.contains("/maps has other data;") => {
+            "system calls   the same, except for the content of a memory map in /proc".to_owned()
+        }
         // A program may look its user up, or pass the id on.
         Some(_) if is_exact && is_of_other_user(before, now) => {
             "system calls   some differ, because another user made the run".to_owned()
