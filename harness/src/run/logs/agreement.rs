@@ -21,7 +21,7 @@ use crate::failure::AGREEMENT_PREFIX;
 /// Maximum number of keys in memory, about 100 MB. The logs are read several times if they have more keys.
 const KEYS_MAX: usize = 800_000;
 /// Maximum length of a quoted log line, in characters.
-const LINE_MAX: usize = 400;
+const LINE_MAX: usize = 190;
 /// Maximum length of a key or value in a sentence, in characters.
 const PART_MAX: usize = 60;
 
@@ -45,6 +45,8 @@ struct Statement {
     /// The position of the line's log in the list of logs.
     log: usize,
     offset: u64,
+    /// The position of the fact among those of its line.
+    fact: usize,
     time: u64,
 }
 
@@ -114,28 +116,29 @@ fn scan_part(
     let mut first_by_key: HashMap<u128, Statement> = HashMap::new();
     for (position, log) in logs.iter().enumerate() {
         for Line { offset, text, .. } in log.whole_lines() {
-            let Some(LoggedFact { key, value }) = rule.fact(&text) else { continue };
-            // A collision of two keys would be a false failure, so their hashes have 128 bits.
-            let key_hash = u128::from(hash((0, &key))) << 64 | u128::from(hash((1, &key)));
-            let time = (log.time_at)(offset);
-            if !hashes.contains(&key_hash) || log.is_outside_of_cluster(offset, time) {
-                continue;
-            }
-            scan.lines += 1;
-            let value_hash = if value.is_empty() { hash(log.node) } else { hash(value) };
-            let new = Statement { value_hash, log: position, offset, time };
-            match first_by_key.entry(key_hash) {
-                Entry::Vacant(entry) => drop(entry.insert(new)),
-                Entry::Occupied(mut entry) => {
-                    let old = *entry.get();
-                    let pair = if new.time < old.time { [new, old] } else { [old, new] };
-                    entry.insert(pair[0]);
-                    if old.value_hash != new.value_hash {
-                        scan.add_conflict(pair);
+            for (fact, LoggedFact { key, value }) in rule.facts(&text).enumerate() {
+                // A collision of two keys would be a false failure, so their hashes have 128 bits.
+                let key_hash = u128::from(hash((0, &key))) << 64 | u128::from(hash((1, &key)));
+                let time = (log.time_at)(offset);
+                if !hashes.contains(&key_hash) || log.is_outside_of_cluster(offset, time) {
+                    continue;
+                }
+                scan.lines += u64::from(fact == 0);
+                let value_hash = if value.is_empty() { hash(log.node) } else { hash(value) };
+                let new = Statement { value_hash, log: position, offset, fact, time };
+                match first_by_key.entry(key_hash) {
+                    Entry::Vacant(entry) => drop(entry.insert(new)),
+                    Entry::Occupied(mut entry) => {
+                        let old = *entry.get();
+                        let pair = if new.time < old.time { [new, old] } else { [old, new] };
+                        entry.insert(pair[0]);
+                        if old.value_hash != new.value_hash {
+                            scan.add_conflict(pair);
+                        }
                     }
                 }
+                (first_by_key.len() <= keys_max).then_some(())?;
             }
-            (first_by_key.len() <= keys_max).then_some(())?;
         }
     }
     Some(Scan { keys: first_by_key.len() as u64, ..scan })
@@ -175,8 +178,12 @@ impl NodeLog {
         std::iter::from_fn(move || {
             let line = lines.next()?;
             let end = lines.peek().map_or(length, |next| next.offset);
-            let is_cut = cuts.iter().any(|cut| (line.offset + 1..=end).contains(cut));
-            Some((!is_cut).then_some(line))
+            Some(match cuts.iter().rfind(|cut| (line.offset + 1..=end).contains(cut)) {
+                None => Some(line),
+                // The first line of the next process continues the line that was cut short.
+                Some(&cut) if cut < end => log_lines::since(&self.path, cut).next(),
+                Some(_) => None,
+            })
         })
         .flatten()
     }
@@ -197,10 +204,13 @@ fn violation(
 ) -> Check {
     let (mut key, mut claims, mut explanation) = (String::new(), Vec::new(), Vec::new());
     let mut operations = Vec::new();
-    for (label, Statement { log, offset, time, .. }) in ["A", "B"].into_iter().zip(conflict) {
+    for (label, Statement { log, offset, fact, time, .. }) in ["A", "B"].into_iter().zip(conflict) {
         let NodeLog { node, path, .. } = &logs[log];
         let line = log_lines::since(path, offset).next().map(|it| it.text).unwrap_or_default();
-        let fact = rule.fact(&line).unwrap_or(LoggedFact { key: Vec::new(), value: Vec::new() });
+        let fact = rule
+            .facts(&line)
+            .nth(fact)
+            .unwrap_or(LoggedFact { key: Vec::new(), value: Vec::new() });
         let text = |parts: &[&str]| output::one_line(&words::shorten(&parts.join(" "), PART_MAX));
         key = text(&fact.key);
         let claim = match fact.value.is_empty() {
@@ -269,6 +279,9 @@ mod tests {
             (LEADER, ["other\n", ""], Unknown),
             (APPLIED, ["applied 1 a\r\n", "applied 1 a\napplied 2 b\n"], Valid),
             (APPLIED, ["applied 1 a\n|applied 1 b\n", ""], Invalid),
+            (APPLIED, ["applied 1 abc\n", "applied 1 a|applied 1 b\n"], Invalid),
+            (APPLIED, ["applied 1 a, applied 2 a\n", "applied 1 a, applied 2 b\n"], Invalid),
+            (r"(?<key>\d) (?<value>.*)", ["1 \u{fffd}\n", "1 \u{fffd}\n"], Unknown),
             (APPLIED, ["applied 1 abc\n", "applied 1 a|started\napplied 1 ab"], Valid),
             (APPLIED, ["applied 1 abc\n", "applied 1 a|started\napplied 1 ab\n"], Invalid),
         ] {

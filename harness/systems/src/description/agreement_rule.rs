@@ -1,6 +1,6 @@
 //! The rules of `[logs.agree]`: log lines that state a fact on which all nodes must agree.
 
-use regex::{CaptureLocations, Regex};
+use regex::Regex;
 use serde::Deserialize;
 
 /// A regular expression for a log line. The groups whose names begin with `key` say what the line is about,
@@ -58,23 +58,24 @@ impl AgreementRule {
         self.pattern.as_str()
     }
 
-    /// The fact that `line` states. `None` if the line does not match.
-    pub fn fact<'a>(&self, line: &'a str) -> Option<LoggedFact<'a>> {
+    /// The facts that `line` states, one for each match of the pattern.
+    pub fn facts<'a>(&self, line: &'a str) -> impl Iterator<Item = LoggedFact<'a>> {
         // Most lines do not match, and that is quicker to find out without the groups.
-        self.pattern.is_match(line).then_some(())?;
-        let mut groups: CaptureLocations = self.pattern.capture_locations();
-        self.pattern.captures_read(&mut groups, line)?;
-        // A group in another branch of an alternation has no text, and is left out.
-        let texts = |numbers: &[usize]| {
-            Vec::from_iter(
-                numbers.iter().filter_map(|it| groups.get(*it)).map(|(from, to)| &line[from..to]),
-            )
-        };
-        let fact = LoggedFact { key: texts(&self.key_groups), value: texts(&self.value_groups) };
-        // Without its value the line states nothing, and must not count as a statement about the node.
-        let is_complete =
-            !fact.key.is_empty() && fact.value.is_empty() == self.value_groups.is_empty();
-        is_complete.then_some(fact)
+        let matches = self.pattern.is_match(line).then(|| self.pattern.captures_iter(line));
+        matches.into_iter().flatten().filter_map(|groups| {
+            // A group in another branch of an alternation has no text, and is left out.
+            let texts = |numbers: &[usize]| {
+                Vec::from_iter(numbers.iter().filter_map(|it| Some(groups.get(*it)?.as_str())))
+            };
+            let fact =
+                LoggedFact { key: texts(&self.key_groups), value: texts(&self.value_groups) };
+            // Without its value the line states nothing, and must not count as a statement about the node.
+            let is_complete =
+                !fact.key.is_empty() && fact.value.is_empty() == self.value_groups.is_empty();
+            // All bytes that are not UTF-8 have become this character, so they cannot be compared.
+            let is_text = fact.key.iter().chain(&fact.value).all(|it| !it.contains('\u{fffd}'));
+            (is_complete && is_text).then_some(fact)
+        })
     }
 }
 
@@ -87,8 +88,8 @@ mod tests {
         let rule = |text: &str| AgreementRule::try_from(text.to_owned());
         let applied = rule(r"(g)(?<key_group>\d) applied (?<key>\d+)( (?<value>\w+))?").unwrap();
         let fact = LoggedFact { key: vec!["1", "812"], value: vec!["9f3a"] };
-        assert_eq!(applied.fact("g1 applied 812 9f3a"), Some(fact));
-        assert_eq!([applied.fact("g1 applied 812"), applied.fact("other")], [None, None]);
+        assert_eq!(applied.facts("g1 applied 812 9f3a").next(), Some(fact));
+        assert_eq!(["g1 applied 812", "other"].map(|line| applied.facts(line).count()), [0, 0]);
         assert!(rule(r"term (\d+)").unwrap_err().contains("needs a group named `key`"));
         assert!(rule(r"(?<key>\d+) (?<val>.)").unwrap_err().contains("`val`"));
     }
