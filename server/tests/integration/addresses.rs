@@ -88,6 +88,8 @@ async fn a_copy_never_dials_its_original() {
     }
     cluster.restart(1).await;
     cluster.restart(3).await;
+    // A new leader refuses a change of members until it has applied an entry of its term.
+    cluster.client(1).put("key", "before").await.unwrap();
     cluster.start_new(4).await;
     let add = AddMember { node: 4, address: cluster.address(4), stay_learner: false };
     cluster.client(1).change_members(0, Change::Add(add)).await.unwrap();

@@ -184,6 +184,6 @@ mod tests {
         let mut lagging = states(&[(5, "a"), (4, "a")]);
         assert_eq!(behind(&lagging, &lagging), None);
         lagging[1].1.is_latest = true;
-        assert!(behind(&lagging, &lagging).unwrap().contains("n2 gave 4"));
+        assert!(behind(&lagging, &lagging).unwrap().contains("n2 gave the lower revision 4"));
     }
 }

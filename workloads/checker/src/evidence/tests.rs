@@ -121,7 +121,7 @@ fn a_process_that_goes_back_is_confirmed_on_a_short_history() {
     assert_eq!(claim(&back), Outcome::Confirmed);
     refuted(&claim(&back[..3]), "an order explains");
     let long = (0..20).map(|_| "p0 w1 ; p1 r1").collect::<Vec<_>>().join(" ; ");
-    unproved(&claim(&parse(&long)), "short");
+    unproved(&claim(&parse(&long)), "too long");
 }
 
 #[test]
