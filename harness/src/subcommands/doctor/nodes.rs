@@ -218,7 +218,7 @@ pub(super) fn list_agreement_rules(checklist: &mut Checklist, mut checks: Vec<Ch
         let _ =
             checklist.check(&format!("logs.{}", name.replacen(' ', ".", 1)), || match verdict {
                 Verdict::Valid => Ok(text),
-                Verdict::Unknown => Err(Failure::new(text).hint(&reason.unwrap_or_default())),
+                Verdict::Unknown => Err(Failure::new(text).hint(reason.unwrap_or_default())),
                 Verdict::Invalid => Err(Failure::new(text).hint(
                     "if the nodes are correct, the key needs a further group, such as \
                  `(?<key_shard>...)`, or the pattern lacks a group `value`",
