@@ -66,7 +66,7 @@ pub use compat::{run, run_branch, run_with};
 #[cfg(target_arch = "x86_64")]
 #[doc(hidden)]
 pub use enclosure::restored::restore;
-pub use record::compare::{Difference, compare};
+pub use record::compare::{Difference, compare, differ_only_in_memory_maps};
 pub use record::fingerprint::Fingerprint;
 pub use record::host_files::HostFiles;
 #[doc(hidden)]

@@ -34,6 +34,20 @@ pub struct Difference {
 /// # Errors
 /// Fails if a file cannot be read, or is no log.
 pub fn compare(before: &Path, now: &Path) -> io::Result<Option<Difference>> {
+    Ok(first_difference(before, now)?.map(|(difference, _)| difference))
+}
+
+/// Whether two logs differ only because a program read another memory map from `/proc`.
+///
+/// # Errors
+/// Fails if a file cannot be read, or is no log.
+#[doc(hidden)]
+pub fn differ_only_in_memory_maps(before: &Path, now: &Path) -> io::Result<bool> {
+    Ok(first_difference(before, now)?.is_some_and(|(_, is_only_maps)| is_only_maps))
+}
+
+/// The difference that says most, and whether all differences come from a memory map.
+fn first_difference(before: &Path, now: &Path) -> io::Result<Option<(Difference, bool)>> {
     let mut before = open(before)?;
     let mut now = open(now)?;
     let mut same = 0;
@@ -47,8 +61,11 @@ pub fn compare(before: &Path, now: &Path) -> io::Result<Option<Difference>> {
                 continue;
             }
             (Some(before), Some(now)) if is_other_memory_map(&before, &now) => {
-                of_maps
-                    .get_or_insert_with(|| Difference { same, sentence: describe(&before, &now) });
+                // Other files in /proc have stand-ins too, so the map itself must differ first.
+                let is_map = now.path.as_deref().is_some_and(is_memory_map);
+                of_maps.get_or_insert_with(|| {
+                    (Difference { same, sentence: describe(&before, &now) }, is_map)
+                });
                 same += 1;
                 continue;
             }
@@ -56,16 +73,18 @@ pub fn compare(before: &Path, now: &Path) -> io::Result<Option<Difference>> {
             (Some(before), None) => format!("this time nothing more; before {}", call(&before)),
             (None, Some(now)) => format!("before nothing more; this time {}", call(&now)),
         };
-        return Ok(Some(Difference { same, sentence }));
+        return Ok(Some((Difference { same, sentence }, false)));
     }
+}
+
+fn is_memory_map(path: &str) -> bool {
+    path.starts_with("/proc/") && path.ends_with("/maps")
 }
 
 /// Whether two calls differ only in the content of a memory map, or in the size of the file that stands in for it.
 fn is_other_memory_map(before: &Entry, now: &Entry) -> bool {
-    let is_map = |path: &str| {
-        path.starts_with("/proc/") && path.ends_with("/maps")
-            || path.starts_with(&format!("{ROOT}/{STAND_IN}"))
-    };
+    let is_map =
+        |path: &str| is_memory_map(path) || path.starts_with(&format!("{ROOT}/{STAND_IN}"));
     before.record == Record { data: before.record.data, ..now.record }
         && now.path.as_deref().is_some_and(is_map)
 }
@@ -198,6 +217,9 @@ mod tests {
         let same_calls = |now: &Path| compare(&before, now).unwrap().unwrap().same;
         assert_eq!(same_calls(&calls("map", 1, 0)), 0);
         assert_eq!(same_calls(&calls("both", 1, 1)), 1);
+        let is_only_maps =
+            |name| differ_only_in_memory_maps(&before, &folder.path().join(name)).unwrap();
+        assert_eq!(["before", "map", "both"].map(is_only_maps), [false, true, false]);
     }
 
     #[test]

@@ -220,9 +220,8 @@ pub(crate) fn compare(before: &Path, now: &Path) -> io::Result<Repetition> {
     }
     lines.push(match sealed::compare(&calls(before), &calls(now))? {
         None => "system calls   the same".to_owned(),
-        // The comparison names a memory map only if no other call differs. With kept files, some kernels
-        // show a library in that map under the path that it has in a lower overlay.
-        Some(difference) if is_exact && difference.sentence.contains("/maps has other data;") => {
+        // With kept files, some kernels show a library under the path that it has in a lower overlay.
+        Some(_) if is_exact && sealed::differ_only_in_memory_maps(&calls(before), &calls(now))? => {
             "system calls   the same, except for the content of a memory map in /proc".to_owned()
         }
         // A program may look its user up, or pass the id on.
