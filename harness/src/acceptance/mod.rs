@@ -31,7 +31,9 @@ pub(crate) use self::entry_signatures::EntrySignatures;
 pub(crate) use self::file::AcceptedFile;
 pub(crate) use self::leave_out::LeftOut;
 pub(crate) use self::report::EntryReport;
-use crate::failure::{ANY, CRASH, Evidence, FaultsAndSettings, RECOVERY, RunConditions, Signature};
+use crate::failure::{
+    ANY, CRASH, Evidence, FaultsAndSettings, RECOVERY, RunConditions, SPIN, Signature,
+};
 use crate::run::RunSpec;
 use crate::run::process::command_line;
 use crate::scenario::{Identity, Rate, Scenario};
@@ -155,9 +157,10 @@ impl Entry {
         let has_occurred = || run.failures.iter().any(|seen| lists(&self.failures, seen));
         let had = run.had_before(std::slice::from_ref(failure));
         // Wrong data does not reveal its cause, and a stronger fault has its own ways to lose data.
-        // So an entry for a restart must not suppress a loss after a power loss.
+        // So an entry for a restart must not suppress a loss after a power loss. A read of an old value
+        // loses no data, and a power loss provokes that read just as a kill does.
         let needs_same_class = failure.is_wrong_data()
-            && !failure.is_stale_read()
+            && !failure.is_old_read()
             && !self.is_documented
             && self.released.is_none();
         let had_trigger = [&self.faults].into_iter().chain(&self.or_faults).any(|faults| {
@@ -167,7 +170,7 @@ impl Entry {
         // A signature has no node, so the list cannot tell the hang of the crashed node from that of another
         // node. `Evidence::consequences` can, except in the searches of earlier releases, which stored
         // neither these links nor the number of nodes.
-        let may_be_unrelated = failure.check == RECOVERY
+        let may_be_unrelated = [RECOVERY, SPIN].contains(&failure.check.as_str())
             && run.conditions.nodes.is_some()
             && !self.is_documented
             && self.failures.iter().all(|it| it.check == CRASH);
@@ -547,6 +550,16 @@ mod tests {
         };
         assert!(is_struck(LOST, "pause", LOST) && !is_struck(LOST, "power-loss", LOST));
         assert!(is_struck(LOST, "pause", VANISHED) && !is_struck(VANISHED, "pause", LOST));
+    }
+
+    #[test]
+    fn a_read_that_went_back_is_accepted_under_a_stronger_restart_but_a_loss_is_not() {
+        let back = "anomaly = 'went-back'";
+        let lost = "anomaly = 'lost-write'";
+        let accepted = Accepted { entries: vec![Entry::example(&["kill"], &[back])] };
+        let left = |fault| accepted.remaining(&Evidence::example(&[fault], &[back, lost]));
+        assert_eq!(left("power-loss"), [Signature::example(lost)]);
+        assert_eq!(left("pause").len(), 2);
     }
 
     #[test]

@@ -27,7 +27,9 @@ pub(crate) use self::evidence::{
     EarlyFailure, Evidence, FaultEffects, InconclusiveCheck, InconclusiveKind, RunConditions,
 };
 pub(crate) use self::faults_and_settings::FaultsAndSettings;
-pub(crate) use self::signature::{ANY, SIGNAL_LOCATION_SUFFIX, Signature, without_numbers};
+pub(crate) use self::signature::{
+    ANY, SIGNAL_LOCATION_SUFFIX, Signature, is_script, without_numbers,
+};
 pub(crate) use self::trigger::Trigger;
 
 /// The name of the check of assertions. This and the following constants name the checks that look

@@ -116,13 +116,8 @@ impl Signature {
             return self.names(&Signature { location: None, ..seen.clone() });
         }
         // They also lack the file of a Node.js crash, or have a function and a space in its place.
-        let is_script = |it: &String| {
-            [".js", ".mjs", ".cjs", ".ts"]
-                .iter()
-                .any(|end| it.split(':').next().is_some_and(|file| file.ends_with(end)))
-        };
         if self.location.as_ref().is_none_or(|it| it.ends_with(' ') && !is_script(it))
-            && seen.location.as_ref().is_some_and(is_script)
+            && seen.location.as_deref().is_some_and(is_script)
         {
             return self.names(&Signature { location: self.location.clone(), ..seen.clone() });
         }
@@ -196,11 +191,7 @@ impl Signature {
     /// A pattern that matches this failure in any workload. For a stale read the pattern also
     /// matches any check, because that anomaly means the same in all of them.
     pub(crate) fn in_any_workload(&self) -> Signature {
-        let check = if self.has_anomaly(&[STALE_READ, WENT_BACK]) {
-            String::new()
-        } else {
-            self.check.clone()
-        };
+        let check = if self.is_old_read() { String::new() } else { self.check.clone() };
         Signature { check, workload: None, ..self.clone() }
     }
 
@@ -209,7 +200,7 @@ impl Signature {
     pub(crate) fn and_milder(&self) -> Vec<Signature> {
         let with = |anomaly: String| Signature { anomaly: Some(anomaly), ..self.clone() };
         let anomaly = self.anomaly.as_deref().unwrap_or_default();
-        if self.has_anomaly(&[STALE_READ, WENT_BACK]) {
+        if self.is_old_read() {
             return vec![self.in_any_workload()];
         }
         if self.has_anomaly(&[NOT_LINEARIZABLE, IMPOSSIBLE_RESULT]) {
@@ -237,6 +228,11 @@ impl Signature {
 
     pub(crate) fn is_stale_read(&self) -> bool {
         self.anomaly.as_deref() == Some(STALE_READ)
+    }
+
+    /// Whether a read returned an old value: a stale read, or a read that went back after a restart.
+    pub(crate) fn is_old_read(&self) -> bool {
+        self.has_anomaly(&[STALE_READ, WENT_BACK])
     }
 
     /// Whether this failure is about wrong data: an anomaly in a history, or replicas that differ.
@@ -282,6 +278,12 @@ impl fmt::Display for Signature {
         text.extend(self.workload.iter().map(|workload| format!(", in the workload {workload}")));
         formatter.write_str(&output::one_line(&text))
     }
+}
+
+/// Whether `location`, which is `FILE` or `FILE:LINE`, is in a script of Node.js.
+pub(crate) fn is_script(location: &str) -> bool {
+    let file = location.split(':').next().unwrap_or_default();
+    [".js", ".mjs", ".cjs", ".ts"].iter().any(|end| file.ends_with(end))
 }
 
 /// Whether `text` equals `pattern`, in which each [`ANY`] stands for any text.

@@ -148,6 +148,8 @@ pub(crate) fn of(failure: &Failure, faults: &[FaultRecord]) -> String {
         .into_iter()
         .flatten()
         .find(|text| !text.is_empty() && *text != crate::failure::ANY);
+    // A leading `#` stands for the timestamp of a log line.
+    let quote = quote.map(|text| text.strip_prefix("# ").unwrap_or(text));
     let quote = quote.map(|text| format!(": {}", words::shorten(text, QUOTE_MAX)));
     format!("{what}{}{}", fault_phrase(failure, faults), quote.unwrap_or_default())
 }

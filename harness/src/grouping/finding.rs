@@ -73,8 +73,14 @@ impl Finding {
                 RunPurpose::RealWorldCheck(about)
                     if occurrences.iter().any(|it| it.id() == about) =>
                 {
-                    // With real processes, a node in an endless loop shows as a failed recovery.
-                    let has_hung = is_spin && failures().any(|failure| failure.check == RECOVERY);
+                    // With real processes, a node in an endless loop shows as a failed recovery that no
+                    // crash explains.
+                    let is_hang = |it: &Signature| {
+                        it.check == RECOVERY
+                            && !it.follows_exit()
+                            && run.evidence.causes_of(it).is_empty()
+                    };
+                    let has_hung = is_spin && failures().any(is_hang);
                     in_real_world.runs += 1;
                     in_real_world.failed += u32::from(has_failure() || has_hung);
                 }

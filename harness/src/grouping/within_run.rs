@@ -150,9 +150,7 @@ impl FailureGroup {
             // Broken consensus shows in the logs, in the status and in the history of the same run.
             AGREEMENT => {
                 [AGREEMENT, TERMS].contains(&lead.check.as_str())
-                    || lead.is_wrong_data()
-                        && !lead.is_stale_read()
-                        && !lead.has_anomaly(&[WENT_BACK])
+                    || lead.is_wrong_data() && !lead.is_old_read()
             }
             _ if lead.has_anomaly(&[WENT_BACK]) || other.has_anomaly(&[WENT_BACK]) => {
                 lead.anomaly == other.anomaly

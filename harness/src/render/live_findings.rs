@@ -19,9 +19,15 @@ pub(crate) fn describe_changes(before: &[Finding], after: &[Finding], root: &Pat
         let took = words::duration((finding.found_after() * 1e9) as u64);
         let earlier = finding.occurrences.iter().filter_map(|it| numbers_before.get(&it.id()));
         let earlier = Vec::from_iter(earlier.map(usize::to_string));
+        // A finding that only experiments have shown may move from one of their runs to another.
+        let count_alike = |all: &[Finding]| {
+            all.iter()
+                .filter(|it| it.signature() == finding.signature() && it.accepted().is_none())
+                .count()
+        };
         let line = match (earlier.len(), finding.accepted()) {
             (0, Some(label)) => format!("accepted, after {took}: {label}"),
-            (0, None) => {
+            (0, None) if count_alike(after) > count_alike(before) => {
                 let page = root.join(finding_file(number, "html"));
                 format!("finding {number} after {took}: {} ({})", finding.title(), page.display())
             }

@@ -246,7 +246,10 @@ pub(crate) async fn operate(
         release(options, &system, &cluster).await;
         cluster.stop();
         limits.map_err(|limit| std::io::Error::other(format!("{limit}\n{error}")))?;
-        detection::write_of_nodes(&run_folder.path(), cluster.start_failure(&error).as_slice())?;
+        logs::crashes::write_of_nodes(
+            &run_folder.path(),
+            cluster.start_failure(&error).as_slice(),
+        )?;
         return Err(error.into());
     }
     let live_run = announce(chosen, run_folder, &cluster)?;
@@ -288,7 +291,7 @@ pub(crate) async fn operate(
         recorded.facts.node_findings.clear();
         recorded.facts.harness_failures.insert(0, error.to_string());
     }
-    detection::write_of_nodes(&run_folder.path(), &recorded.node_failures)?;
+    logs::crashes::write_of_nodes(&run_folder.path(), &recorded.node_failures)?;
     files::write_json(&run_folder.file("facts.json"), &recorded.facts)?;
     if !recorded.node_checks.is_empty() {
         files::write_json(&run_folder.file(recorded_run::NODE_CHECKS), &recorded.node_checks)?;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::*;
+use crate::failure::Signature;
 use crate::failure::{FaultsAndSettings, Trigger};
 use crate::outcome::{Explanation, FailureId};
 
@@ -174,4 +175,17 @@ fn a_failure_after_a_refused_call_needs_a_real_run_or_a_valid_run_with_that_call
         |other: Arc<RunOutcome>| code(&campaign([failed.clone(), RunOutcome::clone(&other)]));
     assert_eq!([with(run(&[]).into()), with(valid.into())], [2, 1]);
     assert_eq!([with(follow_up(check.clone(), &[])), with(follow_up(check, &[PANIC]))], [2, 1]);
+}
+
+#[test]
+fn a_real_run_that_hangs_after_a_crash_does_not_confirm_an_endless_loop() {
+    let spin = run(&["check = 'progress'"]);
+    let check = RunPurpose::RealWorldCheck(FailureId { run: spin.id, index: 0 });
+    let is_suspected =
+        |real: RunOutcome| finished(&campaign([spin.clone(), real])).findings[0].is_suspected;
+    let mut crashed = RunOutcome::clone(&follow_up(check.clone(), &[PANIC, DOWN]));
+    crashed.evidence.consequences =
+        vec![(Signature::example(DOWN), vec![Signature::example(PANIC)])];
+    assert!(is_suspected(crashed));
+    assert!(!is_suspected(RunOutcome::clone(&follow_up(check, &[DOWN]))));
 }

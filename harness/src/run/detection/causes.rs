@@ -1,16 +1,16 @@
 //! Links the failures of nodes to the crash that caused them. Pure.
 //!
-//! A panic often ends only one thread. The process then panics elsewhere too, exits, or stays alive
-//! without serving. All of that is one defect. Another node's failure is linked only if so many nodes
+//! A panic often ends only one thread. The process then panics elsewhere too, exits, spins, or stays
+//! alive without serving. All of that is one defect. Another node's failure is linked only if so many nodes
 //! have crashed that no majority is left.
 
 use std::collections::BTreeMap;
 
 use record::NodeId;
 
-use crate::failure::{CRASH, Failure, RECOVERY, Signature};
+use crate::failure::{CRASH, Failure, RECOVERY, SPIN, Signature};
 
-/// Sets [`Failure::caused_by`] of each exit and failed recovery in a run with this number of `nodes`.
+/// Sets [`Failure::caused_by`] of each exit, endless loop and failed recovery in a run with this number of `nodes`.
 /// The log lines of one process are already linked to each other.
 pub(super) fn link_to_crashes(failures: &mut [Failure], nodes: u16) {
     let is_exit = |it: &Failure| it.signature.check == CRASH && it.signature.ended.is_some();
@@ -25,13 +25,16 @@ pub(super) fn link_to_crashes(failures: &mut [Failure], nodes: u16) {
     let exits = BTreeMap::from_iter(exits.filter_map(|it| it.node.zip(it.signature.ended.clone())));
     let is_majority = |count: usize| count * 2 >= usize::from(nodes);
 
-    for failure in failures.iter_mut().filter(|it| it.signature.check == RECOVERY || is_exit(it)) {
+    let is_hang = |it: &Failure| [RECOVERY, SPIN].contains(&it.signature.check.as_str());
+    for failure in failures.iter_mut().filter(|it| is_hang(it) || is_exit(it)) {
         let is_recovery = failure.signature.check == RECOVERY;
         failure.caused_by = match failure.node.and_then(|node| crashes.get(&node)) {
             Some(own) => Vec::from_iter(Some(own.clone()).filter(|own| *own != failure.signature)),
             // If every node answers its status and the cluster still does not serve, no node is to blame
             // but the one that has crashed.
-            None if is_recovery && (failure.node.is_none() || is_majority(crashes.len())) => {
+            None if is_hang(failure) && failure.node.is_none()
+                || is_recovery && is_majority(crashes.len()) =>
+            {
                 crashes.values().cloned().collect()
             }
             None => Vec::new(),
@@ -68,10 +71,11 @@ mod tests {
 
     const PANIC: &str = "check = 'crash', message = 'panicked: x'";
     const EXIT: &str = "check = 'crash', message = 'panicked: y', ended = 'status 101'";
+    const LOOP: &str = "check = 'progress'";
     const DEAF: &str = "check = 'recovery', asked = 'status', message = 'timeout'";
 
     /// The number of findings in a run of three nodes, and the number that remain if `PANIC` is accepted
-    /// by an entry that also lists the failed recovery as a consequence.
+    /// by an entry that also lists the hangs as consequences.
     fn counts(failures: &[(&str, &str)]) -> (usize, usize) {
         let mut failures = Vec::from_iter(failures.iter().map(|(node, signature)| Failure {
             is_first_of_last_process: *signature == PANIC,
@@ -86,8 +90,10 @@ mod tests {
         let mut run = Evidence::example(&[], &[]);
         run.set_failures(&failures);
         run.conditions.nodes = Some(3);
-        let entry =
-            Entry { consequences: vec![Signature::example(DEAF)], ..Entry::example(&[], &[PANIC]) };
+        let entry = Entry {
+            consequences: [DEAF, LOOP].map(Signature::example).into(),
+            ..Entry::example(&[], &[PANIC])
+        };
         (group_failures(failures).len(), Accepted { entries: vec![entry] }.remaining(&run).len())
     }
 
@@ -96,6 +102,12 @@ mod tests {
         assert_eq!(counts(&[("n1", DEAF), ("n1", PANIC)]), (1, 0));
         assert_eq!(counts(&[("n1", DEAF), ("n1", EXIT), ("n1", PANIC)]), (1, 0));
         assert_eq!(counts(&[("", DEAF), ("n1", PANIC)]), (1, 0));
+    }
+
+    #[test]
+    fn an_endless_loop_belongs_to_a_panic_unless_another_node_spins() {
+        let with_spin = |node| counts(&[(node, LOOP), ("n1", PANIC)]);
+        assert_eq!(["n1", "", "n2"].map(with_spin), [(1, 0), (1, 0), (2, 1)]);
     }
 
     #[test]

@@ -44,26 +44,20 @@ use workloads::history::EventKind;
 pub(crate) use self::first_violation::fault_class_starts;
 pub(super) use self::wrong_data::loss_behind_stale_reads;
 
+use super::logs::crashes::OF_NODES;
 use super::logs::node_logs;
 use super::phases::test_commands;
 use crate::failure::{
     AGREEMENT, AGREEMENT_PREFIX, ASSERTIONS, COMMANDS, CRASH, Failure, IMPOSSIBLE_RESULT, RECOVERY,
-    START, Signature, TERMS, VANISHED_WRITE, is_history_check, title,
+    SPIN, START, Signature, TERMS, VANISHED_WRITE, is_history_check, title,
 };
 use crate::run::phases::terms;
 
 const FILE: &str = "failures.json";
-/// The file with the failures that were observed on the running nodes, such as crashes. A run
-/// without such failures does not have the file.
-pub(super) const OF_NODES: &str = "node-failures.json";
 const LINEARIZABLE: &str = "linearizable";
 /// Time limit for checking a modified copy of an invalid history, to classify its failure.
 const TIME_MAX: Duration = Duration::from_secs(30);
 const MEMORY_MAX: usize = 1 << 30;
-
-pub(super) fn write_of_nodes(run: &Path, failures: &[Failure]) -> Result<(), files::WriteError> {
-    if failures.is_empty() { Ok(()) } else { files::write_json(&run.join(OF_NODES), &failures) }
-}
 
 /// Writes `failures.json` into the folder `run`, whose checks have just given `results`.
 pub(crate) fn write(run: &Path, results: &Results) -> Result<(), files::WriteError> {
@@ -136,7 +130,7 @@ fn list(folder: &Path, results: &Results) -> Vec<Failure> {
     }
     all.extend(of_nodes(folder, results));
     invalid.retain(|check| {
-        ![COMMANDS, CRASH].contains(&check.name.as_str())
+        ![COMMANDS, CRASH, SPIN].contains(&check.name.as_str())
             || all.iter().all(|failure| failure.signature.check != check.name)
     });
     all.extend(invalid.into_iter().flat_map(|check| of_check(check, combined::workload_of(check))));
@@ -194,7 +188,7 @@ fn failure(check: &Check, workload: Option<&str>, anomaly: Option<&str>) -> Fail
     )
 }
 
-/// The crashes, failed starts and failed recoveries of the run in `folder`.
+/// The crashes, endless loops, failed starts and failed recoveries of the run in `folder`.
 fn of_nodes(folder: &Path, results: &Results) -> Vec<Failure> {
     let facts = &results.facts;
     let mut all =

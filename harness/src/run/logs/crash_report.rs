@@ -6,12 +6,14 @@
 
 use logs::fatal_lines::is_python_library;
 
-use crate::failure::{CRASH, SIGNAL_LOCATION_SUFFIX, Signature, without_numbers};
+use crate::failure::{CRASH, SIGNAL_LOCATION_SUFFIX, Signature, is_script, without_numbers};
 
 /// Most lines after the first that belong to a report.
 pub(super) const LINES_MAX: usize = 100;
 /// Most lines that a program writes between a stack trace and its exit.
 const LAST_WORDS_MAX: usize = 3;
+/// Words by which one of these lines is an error of its own.
+const ERROR_WORDS: [&str; 4] = ["error", "fail", "fatal", "cannot"];
 /// Most lines of the message of a Node.js error, which stand between its name and its stack.
 const MESSAGE_LINES_MAX: usize = 30;
 /// The beginning of the message of a Rust panic.
@@ -220,15 +222,18 @@ pub(super) fn error_above_stack(lines: &[String]) -> Option<usize> {
     };
     let is_of_node =
         |line: &&String| line.starts_with("Node.js v") || line.starts_with("(Use `node");
-    // After a Java trace such a line stays the message, because accepted findings have it.
-    let is_farewell = |line: &&String| {
-        let line = line.to_lowercase();
-        (line.contains("exit") || line.contains("shutting down"))
-            && !lines.iter().any(|line| line.starts_with("\tat "))
-    };
     let footer = lines.iter().rev().take_while(is_of_node).count();
-    let farewell =
-        lines.iter().rev().take(LAST_WORDS_MAX).filter(|it| !is_frame(it)).take_while(is_farewell);
+    // A program that catches its error may print the trace, log its shutdown in any words, and exit.
+    let has_caught = footer == 0 && lines.iter().any(|line| source_of(line).is_some());
+    // After a Java trace the last line stays the message, because accepted findings have it.
+    let is_java = lines.iter().any(|line| line.starts_with("\tat "));
+    let is_farewell = |line: &&String| {
+        let has_any = |words: &[&str]| words.iter().any(|word| line.to_lowercase().contains(word));
+        let is_parting =
+            has_any(&["exit", "shutting down"]) || has_caught && !has_any(&ERROR_WORDS);
+        is_parting && !is_frame(line) && !is_java
+    };
+    let farewell = lines.iter().rev().take(LAST_WORDS_MAX).take_while(is_farewell);
     let end = lines.len() - footer.max(farewell.count());
     let head = (0..end).rev().find(|position| !is_of_stack(position))?;
     let stack = &lines[head + 1..end];
@@ -345,7 +350,12 @@ fn own_frame(function: &str, file: &str) -> Option<Place> {
 fn file_place(text: &str) -> Place {
     let mut parts = text.split(':');
     let path = parts.next().unwrap_or_default();
-    let start = path.rfind("/src/").or(path.rfind('/')).filter(|_| path.starts_with('/'));
+    // A script has the path from which it runs, and any folder above the project may be called `src`.
+    let start = path
+        .rfind("/src/")
+        .filter(|_| !is_script(path))
+        .or(path.rfind('/'))
+        .filter(|_| path.starts_with('/'));
     Place {
         name: path[start.map_or(0, |slash| slash + 1)..].to_owned(),
         line: parts.next().and_then(|line| line.parse().ok()),

@@ -7,6 +7,7 @@ use logs::fatal_lines::{Alarm, FatalLines, is_rust_panic};
 use nix::errno::Errno;
 use nix::sys::signal::Signal;
 use platform::NodeId;
+use report::files;
 use report::log_level::{LogLevel, log_level};
 use report::log_lines::{self, Line};
 use report::words::shorten;
@@ -17,6 +18,9 @@ use super::expected_errors::Expected;
 use super::node_logs::{CONTINUED, RAISED_IN, SENTENCE_MAX, plain, tail};
 use crate::failure::{CRASH, Failure, Signature};
 
+/// The file with the failures that were observed on the running nodes, such as crashes. A run
+/// without such failures does not have the file.
+pub(in crate::run) const OF_NODES: &str = "node-failures.json";
 /// Lines at the end of a log in which the cause of an exit is looked for. A stack trace follows it.
 const LAST_LINES: usize = 200;
 /// Most different failures of each severity that are listed for one node.
@@ -61,6 +65,13 @@ impl Passage {
             ..Failure::new(report.signature(), Some(node), sentence)
         }
     }
+}
+
+pub(in crate::run) fn write_of_nodes(
+    run: &Path,
+    failures: &[Failure],
+) -> Result<(), files::WriteError> {
+    if failures.is_empty() { Ok(()) } else { files::write_json(&run.join(OF_NODES), &failures) }
 }
 
 /// Each different thing in a log that a healthy node never writes, the most severe first.

@@ -351,10 +351,10 @@ pub(crate) fn on_machine(places: &FixedPlaces, path: &Path) -> PathBuf {
 
 /// Replaces the name that the folder of the run had inside. Files that a replay repeats get paths
 /// relative to the folder.
-fn rename_paths(folder: &Path) -> anyhow::Result<()> {
+pub(super) fn rename_paths(folder: &Path) -> anyhow::Result<()> {
     let absolute = format!("{}/", folder.display());
     let relative =
-        ["facts.json", "schedule.jsonl", recorded_run::NODE_CHECKS, run::detection::OF_NODES]
+        ["facts.json", "schedule.jsonl", recorded_run::NODE_CHECKS, run::logs::crashes::OF_NODES]
             .map(|name| (name, ""));
     for (name, outside) in relative.into_iter().chain([(sealed::OUTPUT, absolute.as_str())]) {
         let path = folder.join(name);
