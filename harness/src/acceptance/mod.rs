@@ -180,11 +180,12 @@ impl Entry {
                 || lists(&self.consequences, failure) && has_occurred() && !may_be_unrelated)
     }
 
-    /// Whether the entry is the user's own, and lists `failure` of `system` under any faults.
+    /// Whether the entry is the user's own, and lists `failure` of `system`, or a failure like it, under any
+    /// faults. Such an entry can be widened to `failure`.
     pub(crate) fn lists(&self, system: &str, failure: &Signature) -> bool {
         !self.is_documented
             && self.system == system
-            && self.failures.iter().any(|own| own.covers(failure))
+            && self.failures.iter().any(|own| own.covers(failure) || own.resembles(failure))
     }
 
     /// Widens the entry so that it also accepts what `other` accepts.

@@ -169,8 +169,9 @@ impl Signature {
     }
 
     /// Whether a campaign's report lists `self` and `seen` in one row. This is looser than
-    /// [`Signature::names`], and is never used to accept a failure: the workload is ignored, and
-    /// the messages of a test command may differ in one word, such as a random name.
+    /// [`Signature::names`], and is never used to accept a failure: the workload is ignored, the
+    /// messages of a test command may differ in one word, such as a random name, and those of a crash
+    /// may differ in the value that they print.
     pub(crate) fn resembles(&self, seen: &Signature) -> bool {
         let [own, other] = [self, seen]
             .map(|it| Vec::from_iter(it.message.iter().flat_map(|text| text.split(' '))));
@@ -178,10 +179,20 @@ impl Signature {
             && own.len() > 2
             && own.len() == other.len()
             && own.iter().zip(&other).filter(|(own, other)| own != other).count() == 1;
+        let is_alike =
+            is_alike || self.before_value().is_some_and(|it| Some(it) == seen.before_value());
         let message = if is_alike { &seen.message } else { &self.message };
         // Each workload has its own name for a lost write.
         self.is_loss() && seen.is_loss()
             || Signature { message: message.clone(), ..self.in_any_workload() }.names(seen)
+    }
+
+    /// The part of a crash's message before a printed value in braces: `unexpected Envelope` for
+    /// `unexpected Envelope { message: Vote }`. `None` without such a value, or without a location.
+    fn before_value(&self) -> Option<&str> {
+        let message =
+            self.message.as_ref().filter(|_| self.check == CRASH && self.location.is_some());
+        Some(message?.split_once('{')?.0)
     }
 
     fn details(&self) -> [&Option<String>; 6] {
@@ -378,6 +389,20 @@ mod tests {
         assert!(!names("message = 'no key a in log'"));
         assert!(!names("message = 'no key {any} a in log', location = 'a.rs'"));
         assert!(!names("message = '{any}', location = 'a.rs', ended = 'SIGABRT'"));
+    }
+
+    #[test]
+    fn crashes_that_print_another_value_share_a_finding_but_not_an_entry() {
+        let crash = |message: &str, file: &str| {
+            Signature::example(&format!(
+                "check = 'crash', message = '{message}', location = '{file}'"
+            ))
+        };
+        let vote = crash("unexpected Envelope { message: Vote }", "a.rs");
+        let read = "unexpected Envelope { message: Read { seq: # } }";
+        assert!(vote.resembles(&crash(read, "a.rs")) && !vote.covers(&crash(read, "a.rs")));
+        assert!(!vote.resembles(&crash(read, "b.rs")));
+        assert!(!vote.resembles(&crash("late Envelope { message: Vote }", "a.rs")));
     }
 
     #[test]

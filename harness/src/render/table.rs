@@ -77,7 +77,7 @@ impl Item {
         let link = command_line::quoted(self.accepted_elsewhere.as_ref()?.as_ref());
         let command = command_line::with_arguments(&[format!("accept {scenario} --issue {link}")]);
         Some(format!(
-            "this failure is accepted only with other faults or settings; if it is the same bug, \
+            "this failure is accepted only with other faults, settings or details; if it is the same bug, \
              {first}widen the entry: {command}"
         ))
     }
