@@ -261,7 +261,7 @@ pub(crate) fn crash(run: &RunInfo, facts: &RunFacts, logs: Option<LogCounts>) ->
         [first, rest @ ..] => check(
             "crash",
             Verdict::Invalid,
-            format!("{first} (and {})", words::counted(rest.len() as u64, "more finding")),
+            format!("{first} (and {})", words::counted(rest.len() as u64, "more crash report")),
             Some(facts.node_findings.join("; ")),
         ),
     })

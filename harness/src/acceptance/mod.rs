@@ -157,10 +157,12 @@ impl Entry {
         let has_occurred = || run.failures.iter().any(|seen| lists(&self.failures, seen));
         let had = run.had_before(std::slice::from_ref(failure));
         // Wrong data does not reveal its cause, and a stronger fault has its own ways to lose data.
-        // So an entry for a restart must not suppress a loss after a power loss. A read of an old value
-        // loses no data, and a power loss provokes that read just as a kill does.
+        // So an entry for a restart must not suppress a loss after a power loss. A read that went back
+        // is exempt only if a later read has shown that the restart lost nothing.
+        let has_lost_nothing = failure.is_stale_read()
+            || failure.is_old_read() && !run.possible_losses.contains(failure);
         let needs_same_class = failure.is_wrong_data()
-            && !failure.is_old_read()
+            && !has_lost_nothing
             && !self.is_documented
             && self.released.is_none();
         let had_trigger = [&self.faults].into_iter().chain(&self.or_faults).any(|faults| {
@@ -561,6 +563,10 @@ mod tests {
         let left = |fault| accepted.remaining(&Evidence::example(&[fault], &[back, lost]));
         assert_eq!(left("power-loss"), [Signature::example(lost)]);
         assert_eq!(left("pause").len(), 2);
+
+        let mut overwritten = Evidence::example(&["power-loss"], &[back]);
+        overwritten.possible_losses = overwritten.failures.clone();
+        assert_eq!(accepted.remaining(&overwritten), overwritten.failures);
     }
 
     #[test]

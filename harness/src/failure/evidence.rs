@@ -31,6 +31,10 @@ pub(crate) struct Evidence {
     /// [`Failure::caused_by`].
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) consequences: Vec<(Signature, Vec<Signature>)>,
+    /// The reads that missed a write, where the run cannot tell whether that write was late or lost; see
+    /// [`Failure::may_be_loss`].
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) possible_losses: Vec<Signature>,
     #[serde(rename = "gaps")]
     pub(crate) inconclusive: Vec<InconclusiveCheck>,
 }
@@ -105,6 +109,8 @@ impl FaultEffects {
 impl Evidence {
     pub(crate) fn set_failures(&mut self, failures: &[Failure]) {
         self.failures = failures.iter().map(|it| it.signature.clone()).collect();
+        let doubtful = failures.iter().filter(|it| it.may_be_loss);
+        self.possible_losses = doubtful.map(|it| it.signature.clone()).collect();
         let caused = failures.iter().filter(|it| !it.caused_by.is_empty());
         self.consequences = caused.map(|it| (it.signature.clone(), it.caused_by.clone())).collect();
     }

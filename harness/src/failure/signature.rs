@@ -180,19 +180,26 @@ impl Signature {
             && own.len() == other.len()
             && own.iter().zip(&other).filter(|(own, other)| own != other).count() == 1;
         let is_alike =
-            is_alike || self.before_value().is_some_and(|it| Some(it) == seen.before_value());
+            is_alike || self.without_values().is_some_and(|it| Some(it) == seen.without_values());
         let message = if is_alike { &seen.message } else { &self.message };
         // Each workload has its own name for a lost write.
         self.is_loss() && seen.is_loss()
             || Signature { message: message.clone(), ..self.in_any_workload() }.names(seen)
     }
 
-    /// The part of a crash's message before a printed value in braces: `unexpected Envelope` for
-    /// `unexpected Envelope { message: Vote }`. `None` without such a value, or without a location.
-    fn before_value(&self) -> Option<&str> {
+    /// The parts of a crash's message beside the values that it prints: texts in quotes, and all from
+    /// the first brace on. `None` without a location, because the message alone identifies such a crash.
+    fn without_values(&self) -> Option<Vec<&str>> {
         let message =
-            self.message.as_ref().filter(|_| self.check == CRASH && self.location.is_some());
-        Some(message?.split_once('{')?.0)
+            self.message.as_ref().filter(|_| self.check == CRASH && self.location.is_some())?;
+        let words = message.split('{').next()?;
+        let parts = Vec::from_iter(words.split(['\'', '"']));
+        // A quote without a partner is an apostrophe.
+        Some(if parts.len() % 2 == 1 {
+            parts.into_iter().step_by(2).collect()
+        } else {
+            vec![words]
+        })
     }
 
     fn details(&self) -> [&Option<String>; 6] {
@@ -402,6 +409,10 @@ mod tests {
         let read = "unexpected Envelope { message: Read { seq: # } }";
         assert!(vote.resembles(&crash(read, "a.rs")) && !vote.covers(&crash(read, "a.rs")));
         assert!(!vote.resembles(&crash(read, "b.rs")));
+        let says = |message: &str| Signature { message: Some(message.to_owned()), ..vote.clone() };
+        assert!(says("KeyError: 'alice'").resembles(&says("KeyError: 'bob'")));
+        assert!(!says("key 'a' is lost").resembles(&says("key 'a' is damaged")));
+        assert!(!says("can't open").resembles(&says("can't read")));
         assert!(!vote.resembles(&crash("late Envelope { message: Vote }", "a.rs")));
     }
 

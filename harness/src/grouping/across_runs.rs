@@ -67,7 +67,13 @@ pub(crate) fn group_into_findings(
         }
     }
     findings.extend(unrelated.into_iter().map(|group| Finding::new(group, &context)));
-    findings.sort_by(|one, other| one.found_after().total_cmp(&other.found_after()));
+    // Two findings of one run keep their order, because progress lines have already named their numbers.
+    let first = |finding: &Finding| finding.occurrences[0].id();
+    findings.sort_by(|one, other| {
+        one.found_after()
+            .total_cmp(&other.found_after())
+            .then_with(|| first(one).cmp(&first(other)))
+    });
     findings
 }
 

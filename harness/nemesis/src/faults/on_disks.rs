@@ -330,7 +330,8 @@ fn bring_back(
             restart(&format!("status {status}"))
         }
         ProcessState::Gone { status } => {
-            Err(HealProblem::Unconfirmed(format!("ended with {status:?}")))
+            let status = status.map_or("no status".to_owned(), |status| format!("status {status}"));
+            Err(HealProblem::Unconfirmed(format!("ended with {status}")))
         }
         ProcessState::Running { .. } | ProcessState::Stopped { .. } => {
             if failures > 0 {

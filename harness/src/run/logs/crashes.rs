@@ -242,6 +242,11 @@ pub(in crate::run) fn of_exit(node: NodeId, status: Option<i32>, log: &Path, fro
 fn last_words(log: &Path, from: u64, is_on_purpose: bool) -> Option<Passage> {
     let mut lines =
         Vec::from_iter(log_lines::last(log, LAST_LINES).filter(|line| line.offset >= from));
+    // Python draws a frame around the tracebacks of an exception group. The last one names the crash.
+    let group = lines.iter().position(|line| line.text.trim_start().starts_with("+-+---"));
+    for line in lines.iter_mut().skip(group.unwrap_or(usize::MAX)) {
+        line.text = line.text.trim_start().strip_prefix("| ").unwrap_or(&line.text).to_owned();
+    }
     let mut reader = FatalLines::default();
     let mut last: Option<Passage> = None;
     for line in &lines {

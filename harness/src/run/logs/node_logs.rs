@@ -49,7 +49,10 @@ pub(crate) fn quotes(finding: &str, line: &str) -> bool {
     let quote = quote.rsplit_once(CONTINUED).map_or(quote, |(first, _)| first);
     let quote = quote.split_once(": ").map_or("", |(_, quote)| quote).trim_end_matches('…');
     // The findings of a sealed run have all paths below the run's folder.
-    !quote.is_empty() && plain(line).replace(&format!("{RUN}/"), "").starts_with(&plain(quote))
+    let line = plain(line).replace(&format!("{RUN}/"), "");
+    // The bar is the frame around a Python exception group.
+    !quote.is_empty()
+        && [&line, line.trim_start_matches("| ")].iter().any(|it| it.starts_with(&plain(quote)))
 }
 
 /// The part of a log around the line that reports a crash.
