@@ -168,6 +168,14 @@ impl Signature {
         self.check == CRASH || self.check == RECOVERY && !self.follows_exit()
     }
 
+    /// Whether this failure is a failed recovery in which a running node gave no answer at all.
+    fn is_silent_hang(&self) -> bool {
+        self.check == RECOVERY
+            && self.ended.is_none()
+            && matches!(self.asked.as_deref(), Some(STATUS | "read" | "write"))
+            && self.message.as_deref().is_none_or(str::is_empty)
+    }
+
     /// Whether a campaign's report lists `self` and `seen` in one row. This is looser than
     /// [`Signature::names`], and is never used to accept a failure: the workload is ignored, the
     /// messages of a test command may differ in one word, such as a random name, and those of a crash
@@ -184,6 +192,8 @@ impl Signature {
         let message = if is_alike { &seen.message } else { &self.message };
         // Each workload has its own name for a lost write.
         self.is_loss() && seen.is_loss()
+            // A node may still answer a status request just before it hangs.
+            || self.is_silent_hang() && seen.is_silent_hang()
             || Signature { message: message.clone(), ..self.in_any_workload() }.names(seen)
     }
 
@@ -383,6 +393,10 @@ mod tests {
         assert!(write.names(&failed("read", "not connected")));
         assert!(!write.names(&failed("read", "damaged")));
         assert!(!write.names(&failed("status", "not connected")));
+
+        let hang = failed("status", "");
+        assert!(hang.resembles(&failed("write", "")) && !hang.covers(&failed("write", "")));
+        assert!(!hang.resembles(&write));
     }
 
     #[test]

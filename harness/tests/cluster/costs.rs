@@ -54,7 +54,7 @@ fn cpu_time_has_children_and_restarts() {
         let dir = run(
             "forks",
             &format!(
-                "--world={world}; --rate=10; --time-limit=6s; --settle=2s; --keep-data; --step=3500ms for 100ms: kill n1"
+                "--world={world}; --rate=10; --time-limit=6s; --settle=2s; --keep-data; --step=3500ms for 400ms: kill n1"
             ),
             0,
         );

@@ -201,7 +201,8 @@ fn a_search_tries_earlier_findings_again() {
 
     dir.expect_run(0, &["site"]);
     // An experiment may have given the finding a smaller run.
-    assert!((1..=2).contains(&histories(&dir, "site/index.html").len()));
+    let published = histories(&dir, "site/index.html");
+    assert!((1..=2).contains(&published.len()), "{published:?}");
     dir.expect_run(0, &["prune", "--keep=1"]);
     assert!(!first.exists() && repaired.exists());
 }
