@@ -31,9 +31,7 @@ pub(crate) use self::entry_signatures::EntrySignatures;
 pub(crate) use self::file::AcceptedFile;
 pub(crate) use self::leave_out::LeftOut;
 pub(crate) use self::report::EntryReport;
-use crate::failure::{
-    ANY, CRASH, Evidence, FaultsAndSettings, RECOVERY, RunConditions, SPIN, Signature,
-};
+use crate::failure::{ANY, CRASH, Evidence, FaultsAndSettings, RunConditions, Signature};
 use crate::run::RunSpec;
 use crate::run::process::command_line;
 use crate::scenario::{Identity, Rate, Scenario};
@@ -172,7 +170,7 @@ impl Entry {
         // A signature has no node, so the list cannot tell the hang of the crashed node from that of another
         // node. `Evidence::consequences` can, except in the searches of earlier releases, which stored
         // neither these links nor the number of nodes.
-        let may_be_unrelated = [RECOVERY, SPIN].contains(&failure.check.as_str())
+        let may_be_unrelated = failure.is_standstill()
             && run.conditions.nodes.is_some()
             && !self.is_documented
             && self.failures.iter().all(|it| it.check == CRASH);

@@ -163,9 +163,19 @@ impl Signature {
         self.check == RECOVERY && self.ended.as_deref().is_some_and(|ended| ended != ANY)
     }
 
-    /// Whether this failure is a crash, or a hang (a failed recovery although no node exited).
+    /// Whether this failure is a failed recovery although no node exited.
+    pub(crate) fn is_hang(&self) -> bool {
+        self.check == RECOVERY && !self.follows_exit()
+    }
+
+    /// Whether this failure says only that serving has stopped: a failed recovery, or an endless loop.
+    pub(crate) fn is_standstill(&self) -> bool {
+        [RECOVERY, SPIN].contains(&self.check.as_str())
+    }
+
+    /// Whether this failure is a crash or a hang.
     pub(crate) fn is_outage(&self) -> bool {
-        self.check == CRASH || self.check == RECOVERY && !self.follows_exit()
+        self.check == CRASH || self.is_hang()
     }
 
     /// Whether this failure is a failed recovery in which a running node gave no answer at all.

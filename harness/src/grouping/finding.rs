@@ -9,7 +9,7 @@ use super::Occurrence;
 use super::across_runs::{FindingContext, OccurrenceGroup};
 use super::profile::Profile;
 use crate::acceptance::Label;
-use crate::failure::{FaultsAndSettings, RECOVERY, SPIN, START, Signature, Trigger, title};
+use crate::failure::{FaultsAndSettings, SPIN, START, Signature, Trigger, title};
 use crate::outcome::{Explanation, FailureId, RunOutcome, RunPurpose};
 use crate::scenario::Rate;
 
@@ -75,12 +75,9 @@ impl Finding {
                 {
                     // With real processes, a node in an endless loop shows as a failed recovery that no
                     // crash explains.
-                    let is_hang = |it: &Signature| {
-                        it.check == RECOVERY
-                            && !it.follows_exit()
-                            && run.evidence.causes_of(it).is_empty()
-                    };
-                    let has_hung = is_spin && failures().any(is_hang);
+                    let is_unexplained_hang =
+                        |it: &Signature| it.is_hang() && run.evidence.causes_of(it).is_empty();
+                    let has_hung = is_spin && failures().any(is_unexplained_hang);
                     in_real_world.runs += 1;
                     in_real_world.failed += u32::from(has_failure() || has_hung);
                 }

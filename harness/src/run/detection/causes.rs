@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use record::NodeId;
 
-use crate::failure::{CRASH, Failure, RECOVERY, SPIN, Signature};
+use crate::failure::{CRASH, Failure, RECOVERY, Signature};
 
 /// Sets [`Failure::caused_by`] of each exit, endless loop and failed recovery in a run with this number of `nodes`.
 /// The log lines of one process are already linked to each other.
@@ -25,14 +25,13 @@ pub(super) fn link_to_crashes(failures: &mut [Failure], nodes: u16) {
     let exits = BTreeMap::from_iter(exits.filter_map(|it| it.node.zip(it.signature.ended.clone())));
     let is_majority = |count: usize| count * 2 >= usize::from(nodes);
 
-    let is_hang = |it: &Failure| [RECOVERY, SPIN].contains(&it.signature.check.as_str());
-    for failure in failures.iter_mut().filter(|it| is_hang(it) || is_exit(it)) {
+    for failure in failures.iter_mut().filter(|it| it.signature.is_standstill() || is_exit(it)) {
         let is_recovery = failure.signature.check == RECOVERY;
         failure.caused_by = match failure.node.and_then(|node| crashes.get(&node)) {
             Some(own) => Vec::from_iter(Some(own.clone()).filter(|own| *own != failure.signature)),
             // If every node answers its status and the cluster still does not serve, no node is to blame
             // but the one that has crashed.
-            None if is_hang(failure) && failure.node.is_none()
+            None if failure.signature.is_standstill() && failure.node.is_none()
                 || is_recovery && is_majority(crashes.len()) =>
             {
                 crashes.values().cloned().collect()
