@@ -55,8 +55,9 @@ jobs:
           persist-credentials: false
 
       - uses: ./.github/actions/prepare
+        id: prepare
         with:
-          packages: "false"
+          in-build-image: "true"
 
       - name: Build the harness for Ubuntu 22.04, Debian 12 and newer
         run: deploy/in-build-image cargo build --locked --profile checked -p harness --bin harness
@@ -66,7 +67,7 @@ jobs:
         uses: actions/cache/save@v5
         with:
           path: target/checked/harness
-          key: program-${{ github.sha }}
+          key: program-${{ steps.prepare.outputs.image }}-${{ github.sha }}
 
       - name: Set the program aside
         run: |
@@ -89,7 +90,7 @@ jobs:
         uses: actions/cache/restore@v5
         with:
           path: target/checked/harness
-          key: program-${{ steps.good.outputs.commit }}
+          key: program-${{ steps.prepare.outputs.image }}-${{ steps.good.outputs.commit }}
 
       # In the same folder, or RocksDB would be compiled again.
       - name: Check it out, if the cache was dropped
@@ -116,7 +117,7 @@ jobs:
         uses: actions/cache/save@v5
         with:
           path: target/checked/harness
-          key: program-${{ steps.good.outputs.commit }}
+          key: program-${{ steps.prepare.outputs.image }}-${{ steps.good.outputs.commit }}
 
       # With a stand-in that fails, the night still looks for violations, but cannot pass.
       - name: Set the last good program aside
