@@ -24,7 +24,7 @@ const LAYERS: &[&[&str]] = &[
     &["run"],
     &["scenario"],
     &["failure"],
-    &["bundled", "host", "planted", "usage"],
+    &["bundled", "host", "planted", "usage", "user_file"],
 ];
 /// The layers inside a folder, from the top. The modules of one layer may import each other.
 struct Inner {

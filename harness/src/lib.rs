@@ -69,6 +69,7 @@ mod subcommands;
 mod suites;
 #[doc(hidden)]
 pub mod usage;
+mod user_file;
 
 pub use ::record::NodeId;
 #[cfg(feature = "simulation")]

@@ -3,14 +3,15 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use report::files;
 use serde::{Deserialize, Serialize};
 use toml::Spanned;
+use toml_edit::{DocumentMut, Item};
 use workloads::history::decode_text;
 
 use super::{Accepted, Entry};
 use crate::acceptance::released;
 use crate::usage::BadUsage;
+use crate::user_file;
 
 /// The name of the file of accepted findings if `--accepted` is not given.
 const DEFAULT_FILE: &str = "accepted-findings.toml";
@@ -66,30 +67,65 @@ impl AcceptedFile {
         is_present.then(|| self.parse(&self.text()?)).transpose()
     }
 
-    /// Appends `entry` to the file, or overwrites the entry at the position `replaced`. The rest of
-    /// the file and all comments are preserved.
-    pub(crate) fn write(&self, entry: Entry, replaced: Option<usize>) -> anyhow::Result<()> {
+    /// Adds `entry`, or widens the entry for the same defect. With `rewritten`, `entry` replaces the
+    /// entry that has this link. Returns the entry as the file now has it.
+    pub(crate) fn add(&self, mut entry: Entry, rewritten: Option<&str>) -> anyhow::Result<Entry> {
         entry.check().map_err(BadUsage)?;
-        let mut text = if self.path().exists() { self.text()? } else { NEW_FILE_HEADER.to_owned() };
-        let line_end = if text.contains("\r\n") { "\r\n" } else { "\n" };
-        let new = toml::to_string(&AcceptedToml { format: FORMAT, accepted: vec![entry] })?
-            .replace('\n', line_end);
-        let starts = Vec::from_iter(
-            self.stored::<Spanned<toml::Table>>(&text)?.iter().map(|entry| entry.span().start),
-        );
-        match replaced.filter(|position| *position < starts.len()) {
-            None => text += &format!("{line_end}{new}"),
-            Some(position) => {
-                let old = starts[position]..starts.get(position + 1).copied().unwrap_or(text.len());
-                let comments: String = text[old.clone()]
-                    .split_inclusive('\n')
-                    .filter(|line| line.trim_start().starts_with('#'))
-                    .collect();
-                text.replace_range(old, &format!("{new}{line_end}{comments}"));
+        user_file::edit(self.path(), || {
+            let text = if self.path().exists() { self.text()? } else { NEW_FILE_HEADER.to_owned() };
+            let entries = self.parse(&text)?.entries;
+            let is_its_place = |old: &Entry| match rewritten {
+                Some(link) => old.issue == link,
+                None => {
+                    old.issue == entry.issue
+                        && old.released.is_none()
+                        && old.lists(&entry.system, &entry.failures[0])
+                }
+            };
+            let old = entries.iter().enumerate().find(|(_, old)| is_its_place(old));
+            if let Some((_, old)) = old.filter(|_| rewritten.is_none()) {
+                entry = old.clone().widened_by(entry.clone());
             }
-        }
-        self.parse(&text)?;
-        Ok(files::write_atomically(self.path(), text.as_bytes())?)
+            let text = self.with_entry(text, old, &entry)?;
+            self.parse(&text)?;
+            Ok(text)
+        })?;
+        Ok(entry)
+    }
+
+    /// `text` with `new` in place of the `old` entry at its position, or else at the end. `toml_edit`
+    /// normalises line ends and dotted keys, so it gets only the lines of the entry that changes.
+    fn with_entry(
+        &self,
+        mut text: String,
+        old: Option<(usize, &Entry)>,
+        new: &Entry,
+    ) -> anyhow::Result<String> {
+        let file = |accepted| AcceptedToml { format: FORMAT, accepted };
+        // With `accepted = [...]`, an entry has no lines of its own.
+        let is_inline = text.parse::<DocumentMut>()?.get("accepted").is_some_and(Item::is_array);
+        let Some((position, old)) = old else {
+            let [none, one] = [file(vec![]), file(vec![new])];
+            if is_inline {
+                return user_file::updated(&text, |root| Some(root), [&none, &one]);
+            }
+            let added = format!("\n{}", toml::to_string(&one)?);
+            return Ok(format!("{text}{}", user_file::with_line_ends_of(&text, added)));
+        };
+        let entries = self.stored::<Spanned<toml::Table>>(&text)?;
+        let start =
+            |position: usize| entries.get(position).map_or(text.len(), |it| it.span().start);
+        let (lines, index) = match is_inline {
+            true => (0..text.len(), position),
+            false => (start(position)..start(position + 1), 0),
+        };
+        let changed = user_file::updated(
+            &text[lines.clone()],
+            |root| root.get_mut("accepted")?.get_mut(index),
+            [old, new],
+        )?;
+        text.replace_range(lines, &changed);
+        Ok(text)
     }
 
     fn text(&self) -> Result<String, BadUsage> {
@@ -183,14 +219,14 @@ mod tests {
             format!("\u{feff}# ours\nformat = 1\n{RELEASED}").replace('\n', "\r\n"),
         )
         .unwrap();
-        file.write(Entry::example(&["kill"], &[WHOLE]), None).unwrap();
+        file.add(Entry::example(&["kill"], &[WHOLE]), None).unwrap();
 
         let crash = "check = 'crash', message = 'panic: page # is lost', location = 'main.get'";
         let accepted = file.read().unwrap();
         assert_eq!(accepted.remaining(&Evidence::example(&["kill"], &[crash])), []);
         assert!(accepted.entries[0].too_wide_warning().unwrap().contains("accept old` narrows it"));
 
-        file.write(Entry::example(&["kill"], &[crash]), Some(0)).unwrap();
+        file.add(Entry::example(&["kill"], &[crash]), Some("old")).unwrap();
         let entries = file.read().unwrap().entries;
         assert_eq!(
             Vec::from_iter(entries.iter().map(|entry| &entry.failures[0].check)),
@@ -207,20 +243,69 @@ mod tests {
         let file = AcceptedFile { path: Some(folder.path().join(DEFAULT_FILE)) };
         let refusal = "would hide every failure of the check linearizable";
         assert!(
-            file.write(Entry::example(&[], &[WHOLE]), None)
+            file.add(Entry::example(&[], &[WHOLE]), None)
                 .unwrap_err()
                 .to_string()
                 .contains(refusal)
         );
         assert!(!file.path().exists());
 
-        file.write(Entry::example(&["pause"], &[WHOLE]), None).unwrap();
+        file.add(Entry::example(&["pause"], &[WHOLE]), None).unwrap();
         let beside = AcceptedFile::default().or_beside(Some(&folder.path().join("db.toml")));
         let text = std::fs::read_to_string(beside.path()).unwrap();
         for (edited, error) in [("faults = []", refusal), ("fault = [\"outage\"]", "unknown field")]
         {
             std::fs::write(file.path(), text.replace("faults = [\"outage\"]", edited)).unwrap();
             assert!(file.read().unwrap_err().0.contains(error));
+        }
+    }
+
+    #[test]
+    fn commands_at_the_same_time_lose_no_entry_and_no_widening() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = &AcceptedFile { path: Some(folder.path().join(DEFAULT_FILE)) };
+        let faults = ["kill", "pause", "power-loss"];
+        std::thread::scope(|scope| {
+            for (issue, fault) in ["a", "b", "c"].iter().flat_map(|it| faults.map(|of| (it, of))) {
+                let entry =
+                    Entry { issue: issue.to_string(), ..Entry::example(&[fault], &[WHOLE]) };
+                scope.spawn(move || file.add(entry, None).unwrap());
+            }
+        });
+        let entries = file.read().unwrap().entries;
+        assert_eq!(Vec::from_iter(entries.iter().map(|it| it.or_faults.len())), [2; 3]);
+    }
+
+    #[test]
+    fn widening_only_adds_to_the_text_in_each_style_of_toml() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = AcceptedFile { path: Some(folder.path().join(DEFAULT_FILE)) };
+        let other = "[[accepted]]\r\nrate.runs = 2\nissue='a'\nrate.failed = 1\nsystem = 'db'\n\
+                     failures = [{anomaly='G2'}] # other\n";
+        let mut new = Entry::example(&["kill"], &[WHOLE, "anomaly = 'G0'"]);
+        (new.issue, new.system) = ("b".to_owned(), "db".to_owned());
+        let own =
+            "issue = 'b'\nsystem = 'db' # ours\nfaults = [ # few\n'outage' ]\nsettings = []\n";
+        for text in [
+            format!("{other}[[accepted]] # head\n{own}failures = [\n  {{ {WHOLE} }}, # why\n]\n"),
+            format!(
+                "[[accepted]]\n{own}[[accepted.failures]]\n{}\n# next\n{other}",
+                WHOLE.replace(", ", "\n")
+            ),
+            format!(
+                "accepted = [{{ issue = 'b', system = 'db', faults = ['outage'], failures = [{{ {WHOLE} }}] }}]"
+            ),
+            "accepted = [] # none\n".to_owned(),
+        ] {
+            let text = format!("format = 1\n{text}");
+            std::fs::write(file.path(), &text).unwrap();
+            let written = file.add(new.clone(), None).unwrap();
+            let read = file.read().unwrap().entries.into_iter().find(|it| it.issue == "b").unwrap();
+            assert_eq!((&read.failures, &read.or_faults), (&new.failures, &written.or_faults));
+            let after = file.text().unwrap();
+            let mut letters = after.chars();
+            assert!(text.chars().all(|old| letters.any(|it| it == old)), "{text}\n{after}");
+            assert_eq!(after.contains(other), text.contains(other), "{after}");
         }
     }
 }

@@ -90,15 +90,15 @@ pub(crate) fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
         return Ok(Tally::done());
     }
     let runs = ChildRuns::prepare()?;
-    let folder =
-        given.origin.canonicalize()?.with_file_name(format!("accept-{}", std::process::id()));
+    // It is removed afterwards, so its name must be one that nobody else has chosen.
+    let name = format!("accept-{:016x}", rand::random::<u64>());
+    let folder = given.origin.canonicalize()?.with_file_name(name);
     let lab = Lab {
         runs: &runs,
         folder,
         deadline: Instant::now() + args.budget,
         leave_out: &args.leave_out,
     };
-    let position = given.entry;
     let examined = lab.examine(given, &accepted);
     remove_folder(&lab.folder)?;
     let Some(KeptTest { mut scenario, finding, .. }) = examined?.filter(|_| !runs.is_stopped())
@@ -117,18 +117,8 @@ pub(crate) fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
         .map_or(&args.leave_out, |old| &old.leave_out)
         .clone();
     needs.iter().try_for_each(|needs| entry.check_width(needs)).map_err(BadUsage)?;
-    let is_same_bug = |old: &Entry| {
-        old.issue == entry.issue
-            && old.released.is_none()
-            && old.lists(&entry.system, &entry.failures[0])
-    };
-    let widened = accepted.entries.iter().position(is_same_bug).filter(|_| position.is_none());
-    if let Some(position) = widened {
-        entry = accepted.entries[position].clone().widened_by(entry);
-    }
-    let position = position.or(widened);
+    let entry = file.add(entry, replaced.map(|old| old.issue.as_str()))?;
     let mut text = lines(&entry, needs.map(|needs| needs.to_string()));
-    file.write(entry, position)?;
     if args.finding.is_dir() {
         let remaining = file.read()?.remaining(&evidence::of_run(&args.finding)?);
         text.extend(remaining.iter().map(|failure| format!("still fails {failure}\n")));

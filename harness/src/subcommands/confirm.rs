@@ -21,8 +21,10 @@ use crate::failure::{ANY, FaultEffects, Signature};
 use crate::run::prepare::moved;
 use crate::run::prepare::subject::Subject;
 use crate::run::process::relative_paths;
+use crate::scenario::{Identity, Scenario};
 use crate::search::confirm::{Confirmed, Question, confirm};
 use crate::usage::{BadUsage, duration};
+use crate::user_file;
 
 /// Options of `confirm`.
 #[derive(Debug, Args)]
@@ -103,7 +105,7 @@ pub(crate) fn run(args: &ConfirmArgs) -> anyhow::Result<Tally> {
         return measure(
             &runs,
             &SeedSweep { spec: spec.seed(seed), oracle: &oracle, folder, jobs, deadline },
-            test,
+            &test.origin,
         );
     }
     let question = Question {
@@ -128,7 +130,7 @@ pub(crate) fn run(args: &ConfirmArgs) -> anyhow::Result<Tally> {
 }
 
 /// Writes the rate of a finding into its file. A measurement confirms no fix.
-fn measure(runs: &ChildRuns, seeds: &SeedSweep<'_>, mut test: KeptTest) -> anyhow::Result<Tally> {
+fn measure(runs: &ChildRuns, seeds: &SeedSweep<'_>, file: &Path) -> anyhow::Result<Tally> {
     let repeated = seeds.repeat(runs, is_measured)?;
     let mut tally = Tally::for_bisect(1);
     if runs.is_stopped() {
@@ -144,9 +146,12 @@ fn measure(runs: &ChildRuns, seeds: &SeedSweep<'_>, mut test: KeptTest) -> anyho
         ));
     };
     tally.add(Exit::Invalid);
-    test.finding.rate = Some(repeated.rate);
-    let file = test.origin.clone();
-    test.into_scenario().write(&file)?;
+    user_file::edit(file, || {
+        let old = Scenario::read(file)?.finding.unwrap_or_default();
+        let new = Identity { rate: Some(repeated.rate), ..old.clone() };
+        let text = std::fs::read_to_string(file)?;
+        user_file::updated(&text, |root| root.get_mut("finding"), [&old, &new])
+    })?;
     let rate = line("rate", &format!("{}, written to {}", repeated.rate, file.display()));
     Ok(end(&[line("result", "still there"), report_line(&failed), rate].concat(), tally))
 }
