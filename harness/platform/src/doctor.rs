@@ -19,6 +19,13 @@ const CONTAINER_CAPABILITIES: [(u32, &str); 5] = [
     (12, "NET_ADMIN (for real runs)"),
 ];
 
+/// Kernel settings, each with the value that forbids user namespaces and one that allows them.
+const NAMESPACE_SETTINGS: [(&str, &str, &str); 3] = [
+    ("kernel.apparmor_restrict_unprivileged_userns", "1", "0"),
+    ("kernel.unprivileged_userns_clone", "0", "1"),
+    ("user.max_user_namespaces", "0", "15000"),
+];
+
 /// The table, and the platform that `auto` would choose.
 ///
 /// ```text
@@ -91,20 +98,19 @@ pub(super) fn remedy(capability: Capability) -> String {
 }
 
 fn namespace_remedy() -> String {
-    let switch = |path: &str| fs::read_to_string(path).map(|text| text.trim().to_owned());
-    let is = |path: &str, value: &str| switch(path).is_ok_and(|found| found == value);
-    let remedy = if is("/proc/sys/kernel/apparmor_restrict_unprivileged_userns", "1") {
-        "sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"
-    } else if is("/proc/sys/kernel/unprivileged_userns_clone", "0") {
-        "sudo sysctl -w kernel.unprivileged_userns_clone=1"
-    } else if is("/proc/sys/user/max_user_namespaces", "0") {
-        "sudo sysctl -w user.max_user_namespaces=15000"
-    } else if let Some(missing) = missing_in_container() {
-        return missing;
-    } else {
-        "run the harness as root (sudo), which needs no user namespace"
-    };
-    remedy.to_owned()
+    sysctl_remedy(Path::new("/proc/sys")).or_else(missing_in_container).unwrap_or_else(|| {
+        "run the harness as root (sudo), which needs no user namespace".to_owned()
+    })
+}
+
+/// One command that changes every kernel setting below `root` which forbids user namespaces.
+fn sysctl_remedy(root: &Path) -> Option<String> {
+    let forbidding = NAMESPACE_SETTINGS.iter().filter(|(name, forbids, _)| {
+        fs::read_to_string(root.join(name.replace('.', "/"))).is_ok_and(|it| it.trim() == *forbids)
+    });
+    let changes =
+        String::from_iter(forbidding.map(|(name, _, allows)| format!(" {name}={allows}")));
+    (!changes.is_empty()).then(|| format!("sudo sysctl -w{changes}"))
 }
 
 fn clock_remedy() -> String {
@@ -185,5 +191,21 @@ mod tests {
         let text = doctor(&Capabilities::from_failures([]));
         assert_eq!(text.lines().count(), Capability::ALL.len() + 2, "{text}");
         assert!(!text.contains("enable: "), "{text}");
+    }
+
+    #[test]
+    fn one_command_lifts_all_restrictions_of_namespaces() {
+        let root = tempfile::tempdir().unwrap();
+        assert_eq!(sysctl_remedy(root.path()), None);
+        fs::create_dir(root.path().join("kernel")).unwrap();
+        for (name, value) in
+            [("apparmor_restrict_unprivileged_userns", "1\n"), ("unprivileged_userns_clone", "0\n")]
+        {
+            fs::write(root.path().join("kernel").join(name), value).unwrap();
+        }
+        assert_eq!(
+            sysctl_remedy(root.path()).unwrap(),
+            "sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0 kernel.unprivileged_userns_clone=1"
+        );
     }
 }
