@@ -206,3 +206,48 @@ fn the_schemas_of_scenarios_and_suites_are_current() {
         json!({ "$ref": "#/properties/options" });
     assert_stored("suite", suite);
 }
+
+/// A TOML value for each number and list below `schema`, in which only that one is huge, with its key.
+fn huge_values(schema: &Value, key: &str) -> Vec<(String, String)> {
+    let mut found = match schema["type"].as_str() {
+        Some("integer" | "number") => return vec![(key.to_owned(), "4000000000".to_owned())],
+        Some("array") => {
+            let inner = huge_values(&schema["items"], key).into_iter();
+            let long = (key.to_owned(), "true,".repeat(10_001));
+            inner.chain([long]).map(|(key, value)| (key, format!("[{value}]"))).collect()
+        }
+        _ => Vec::new(),
+    };
+    let named = schema["properties"].as_object().into_iter().flatten();
+    let any = schema.get("additionalProperties").map(|inner| ("any", inner));
+    for (name, inner) in named.map(|(name, inner)| (name.as_str(), inner)).chain(any) {
+        let inner = huge_values(inner, name).into_iter();
+        found.extend(inner.map(|(key, value)| (key, format!("{{ {name} = {value} }}"))));
+    }
+    found
+}
+
+#[test]
+fn every_number_and_list_of_a_file_has_a_maximum() {
+    let formats = [
+        schema::<systems::Adapter>(&[]),
+        schema::<Scenario>(&[]),
+        schema::<crate::suites::definition::File>(&[]),
+    ];
+    let mut values = Vec::from_iter(formats.iter().flat_map(|schema| huge_values(schema, "")));
+    for name in RunSpec::command().get_arguments().filter_map(clap::Arg::get_long) {
+        let takes = |text| RunSpec::default().set_from_text(name, text).is_ok();
+        for (usual, huge) in [("7", "99999999999999"), ("7s", "99years")] {
+            if takes(usual) && !takes("x") && !["seed", "branch"].contains(&name) {
+                values.push((name.to_owned(), format!("{{ options.{name} = '{huge}' }}")));
+            }
+        }
+    }
+    assert!(values.len() > 100, "{}", values.len());
+    for (key, value) in values.iter().filter(|(_, value)| !value.contains("ulimits")) {
+        let text = &value[1..value.len() - 1];
+        let error = systems::from_bounded_toml::<toml::Table>(text).err().map(|it| it.to_string());
+        let is_named = |it: &String| it.contains(&format!("{key}: ")) && it.contains("maximum of");
+        assert!(error.as_ref().is_some_and(is_named), "{text:.80}: {error:?}");
+    }
+}

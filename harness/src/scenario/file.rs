@@ -89,6 +89,7 @@ impl Scenario {
 
     /// Reads a file, or a built-in scenario.
     pub fn read(path: &Path) -> Result<Scenario, ScenarioError> {
+        // A simulated run reads its scenario too, so other system calls here would move all its times.
         let text = match (std::fs::read_to_string(path), bundled::scenario(path)) {
             (Ok(text), _) => text,
             (Err(_), Some(text)) if !path.exists() => text.to_owned(),
@@ -97,7 +98,7 @@ impl Scenario {
             }
         };
         let path = path.to_owned();
-        let scenario: Scenario = match toml::from_str(&text) {
+        let scenario: Scenario = match systems::from_bounded_toml(&text) {
             Ok(scenario) => scenario,
             Err(source) => return Err(ScenarioError::Syntax { path, source: Box::new(source) }),
         };

@@ -1,6 +1,6 @@
 //! The definition of a suite: a TOML file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
@@ -24,6 +24,8 @@ pub(crate) const BUILT_IN: [BuiltInSuite; 2] = [
 
 /// Most cases of a suite; more are a mistake in the file.
 const CASES_MAX: usize = 10_000;
+/// Most runs of one round, which are all planned before the first one starts.
+const RUNS_MAX: usize = 100_000;
 
 /// A suite file that cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -129,7 +131,7 @@ pub(crate) fn load(name: &str) -> Result<Suite, DefinitionError> {
     if path.extension().is_none() && !path.exists() {
         return Err(DefinitionError::Unknown { name: name.to_owned() });
     }
-    let text = std::fs::read_to_string(path)
+    let text = systems::read_text(path)
         .map_err(|source| DefinitionError::Read { path: name.to_owned(), source })?;
     parse(&name_of(name), name, &text)
 }
@@ -146,9 +148,23 @@ fn beside(suite: &Path, file: &str) -> Option<PathBuf> {
 
 fn parse(name: &str, path: &str, text: &str) -> Result<Suite, DefinitionError> {
     let malformed = |reason: String| DefinitionError::Malformed { path: path.to_owned(), reason };
-    let file: File = toml::from_str(text).map_err(|error| malformed(error.to_string()))?;
-    let mut cases: Vec<CaseRecord> = Vec::new();
-    for matrix in &file.matrix {
+    let file: File = systems::from_bounded_toml(text)
+        .map_err(|error| malformed(error.to_string().trim_end().to_owned()))?;
+    let size = |it: &Matrix| it.workloads.len() * it.faults.len() * it.options.len();
+    let count: usize = file.matrix.iter().map(size).sum();
+    if !(1..=CASES_MAX).contains(&count) {
+        return Err(malformed(format!(
+            "matrix: expected 1 to a maximum of {CASES_MAX} cases, got {count}"
+        )));
+    }
+    let runs: usize = file.matrix.iter().map(|it| size(it) * it.seeds as usize).sum();
+    if runs > RUNS_MAX {
+        return Err(malformed(format!(
+            "matrix.seeds: all cases together have {runs} seeds, which is above the maximum of {RUNS_MAX}"
+        )));
+    }
+    let (mut cases, mut ids) = (Vec::new(), BTreeSet::new());
+    for matrix in file.matrix.iter().filter(|it| size(it) > 0) {
         for workload in &matrix.workloads {
             for faults in &matrix.faults {
                 for own in &matrix.options {
@@ -170,16 +186,13 @@ fn parse(name: &str, path: &str, text: &str) -> Result<Suite, DefinitionError> {
                     arguments.extend(table_arguments(&limits).map_err(malformed)?);
                     let own = table_arguments(&own).map_err(malformed)?;
                     let case = CaseRecord::new(workload, faults, &own, arguments, matrix.seeds);
-                    if cases.iter().any(|other| other.id == case.id) {
+                    if !ids.insert(case.id.clone()) {
                         return Err(malformed(format!("the case {} occurs twice", case.id)));
                     }
                     cases.push(case);
                 }
             }
         }
-    }
-    if cases.is_empty() || cases.len() > CASES_MAX {
-        return Err(malformed(format!("expected 1 to {CASES_MAX} cases, got {}", cases.len())));
     }
     let case = |record: CaseRecord| {
         let id = record.id.clone();
@@ -254,6 +267,11 @@ mod tests {
         let typo = "options = { nodez = 3 }\n[[matrix]]\nworkloads = ['set']\nfaults = ['kill']";
         assert!(refused(typo).contains("set kill: unexpected argument '--nodez'"));
         assert!(refused(twice).contains("a kill occurs twice"));
+        let names = Vec::from_iter((0..300).map(|it| it.to_string()));
+        let wide = format!("[[matrix]]\nworkloads = {names:?}\nfaults = {names:?}");
+        assert!(refused(&wide).contains("maximum of 10000 cases, got 90000"));
+        let deep = format!("[[matrix]]\nworkloads = {names:?}\nfaults = ['kill']\nseeds = 1000");
+        assert!(refused(&deep).contains("300000 seeds, which is above the maximum of 100000"));
         assert!(load("nosuch").unwrap_err().to_string().contains("unknown suite"));
         assert!(
             load("nosuch.toml").unwrap_err().to_string().starts_with("cannot read nosuch.toml")

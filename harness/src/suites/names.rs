@@ -6,7 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use check::promise;
-use nemesis::fault::{fault_kind, parse_faults};
+use nemesis::fault::{fault_kind, parse_faults, split_faults};
+use nemesis::spec::FaultSpec;
 use systems::{Adapter, MISSING_SYSTEMS, SYSTEMS, Settings};
 use workloads::registry::WORKLOADS;
 
@@ -39,8 +40,14 @@ pub(super) fn check(suite: &Suite, target: Option<&Subject>, out: &Path) -> Resu
 /// The names that are the same for all systems.
 fn check_common(spec: &RunSpec) -> Result<(), BadUsage> {
     parse_faults(&spec.faults).map_err(|error| BadUsage(error.to_string()))?;
+    for (name, variant) in split_faults(&spec.faults) {
+        if let (Ok(kind), Some(variant)) = (fault_kind(name), variant) {
+            FaultSpec::parse(kind, Some(&variant))
+                .map_err(|reason| BadUsage(format!("faults: {name} {variant}: {reason}")))?;
+        }
+    }
     for step in &spec.steps {
-        fault_kind(&step.fault).map_err(|error| BadUsage(error.to_string()))?;
+        step.spec().map_err(|reason| BadUsage(format!("the step `{step}`: {reason}")))?;
     }
     let systems = SYSTEMS.iter().map(|entry| entry.name);
     let mut missing = MISSING_SYSTEMS.iter().map(|(name, _)| *name);
@@ -108,6 +115,7 @@ mod tests {
             (checked("set", "kill", "settings = 'ww=2'"), "ww"),
             (checked("set", "kill", "setup = 'plain,sesions=5'"), "sesions"),
             (checked("set", "kill", "system = 'etdc'"), "etdc"),
+            (checked("set", "delay 11s", ""), "1ms to 10s"),
             (checked("set", "kill", "step = '1s for 1s: kil'"), "kil"),
         ] {
             let BadUsage(message) = refused.unwrap_err();

@@ -67,7 +67,7 @@ pub use self::command::ClientFailure;
 pub use self::description::{
     Adapter, AdapterError, AgreementRule, ExternalNodes, FaultCommand, HuntRanges, LogRules,
     LoggedFact, OwnFault, RECORDED_TRANSLATION, VariableHashes, explain_compose_file,
-    run_options_in, translate_compose_file,
+    from_bounded_toml, read_text, run_options_in, translate_compose_file,
 };
 pub use self::installed::{NotInstalled, program_in, programs_in_use, use_programs};
 pub use self::other_server::OtherServer;

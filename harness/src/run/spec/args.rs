@@ -182,7 +182,7 @@ pub struct RunArgs {
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=64))]
     pub shards: u16,
     /// Number of log entries between two snapshots of a node
-    #[arg(long, default_value_t = SNAPSHOT_ENTRIES, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = SNAPSHOT_ENTRIES, value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
     pub snapshot_entries: u64,
     /// How the store or etcd is set up and used: `plain`, `drawn` (random), or with parameters such as
     /// `sessions=60/200` fixed, where settings with several values differ between nodes and change

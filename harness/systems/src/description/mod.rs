@@ -14,6 +14,7 @@ pub(crate) mod compose;
 pub(crate) mod containers;
 mod field_check;
 mod hosts;
+mod maxima;
 pub(crate) mod mistake;
 mod own_fault;
 mod own_workload;
@@ -41,7 +42,6 @@ use platform::hosts::Hosts;
 use serde::Deserialize;
 use toml::Spanned;
 use workloads::generator::{Generator, GeneratorOptions};
-use workloads::history::decode_text;
 use workloads::history::effect::Effects;
 use workloads::registry;
 use workloads::workload::Workload;
@@ -50,6 +50,7 @@ pub use self::agreement_rule::{AgreementRule, LoggedFact};
 pub use self::compose::{
     RECORDED_TRANSLATION, VariableHashes, explain_compose_file, translate_compose_file,
 };
+pub use self::maxima::{from_bounded_toml, read_text};
 use self::mistake::Mistake;
 pub use self::own_fault::OwnFault;
 use self::own_workload::{OwnWorkload, WorkloadSection};
@@ -61,9 +62,6 @@ use crate::own_load::{Images, OwnLoad};
 use crate::protocol::{self, Protocol};
 use crate::setup::Parameter;
 use crate::{Operator, Setting, SystemEntry};
-
-/// Largest file of a description.
-const FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// The description of a system.
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -209,17 +207,6 @@ pub(crate) fn find_program(field: &str, program: &str) -> Result<(), Mistake> {
     })
 }
 
-/// The text of a file of limited size, in any encoding that editors write.
-fn read_text(path: &Path) -> std::io::Result<String> {
-    let mut bytes = Vec::new();
-    let file = std::fs::File::open(path)?;
-    std::io::copy(&mut std::io::Read::take(file, FILE_BYTES_MAX), &mut bytes)?;
-    if bytes.len() as u64 == FILE_BYTES_MAX {
-        return Err(std::io::ErrorKind::FileTooLarge.into());
-    }
-    Ok(decode_text(&bytes).map_err(std::io::Error::other)?.to_string())
-}
-
 impl Adapter {
     /// Reads a description from a file, which may be a compose file.
     pub fn read(path: &Path) -> Result<Adapter, AdapterError> {
@@ -235,8 +222,8 @@ impl Adapter {
     /// to the absolute path `here`.
     pub fn parse(text: &str, origin: &str, here: &Path) -> Result<Adapter, AdapterError> {
         let malformed = |reason| AdapterError::Malformed { path: origin.to_owned(), reason };
-        let mut adapter: Adapter =
-            toml::from_str(text).map_err(|error| malformed(error.to_string().trim_end().into()))?;
+        let mut adapter: Adapter = from_bounded_toml(text)
+            .map_err(|error| malformed(error.to_string().trim_end().into()))?;
         adapter.here = here.to_owned();
         let is_translated = compose::naming(origin.as_ref()) == text;
         adapter

@@ -114,7 +114,7 @@ fn container(adapter: &Adapter, Declared { field, section, .. }: &Declared) -> R
             .map_err(|reason| Mistake::new(format!("{field}.mounts[{index}]"), reason))?;
     }
     for (index, file) in section.files.iter().enumerate() {
-        let is_mode = file.mode.is_none_or(|mode| mode <= 0o777 && mode & 0o400 != 0);
+        let is_mode = file.mode.is_none_or(|mode| mode & 0o400 != 0);
         require(
             is_mode,
             &format!("{field}.files[{index}].mode"),

@@ -177,7 +177,7 @@ fn a_mistake_is_named_with_its_line_and_field() {
     changed("run = [\"sh\"]", "run = [\"sh\", \"{{ ip }}\"]", &["line 18, client.run[1]"]);
     changed("run = [\"sh\"]", "run = [\"no-such\"]", &["line 18", "no program no-such"]);
     changed("run = [\"sh\"]", "protocol = \"smtp\"", &["line 18, client.protocol", "etcd"]);
-    changed("0o400", "600", &["line 15, node.files[1].mode", "octal"]);
+    changed("0o400", "600", &["line 15, node.files.mode", "maximum of 0o777"]);
     changed("join =", "joins =", &["line 12", "unknown field `joins`"]);
     changed("format = 2", "format = 3", &["line 1", "formats 1 and 2"]);
     changed("\"register\"", "\"register\", \"sett\"", &["line 2, workloads[1]", "\"sett\""]);

@@ -40,9 +40,10 @@ use workloads::history::decode_text;
 
 use self::remarks::NOTE;
 pub use self::variables::VariableHashes;
+use super::maxima::FILE_BYTES_MAX;
 use super::mistake::Mistake;
 use super::storage::Storage;
-use super::{Adapter, FILE_BYTES_MAX, sections};
+use super::{Adapter, sections};
 use crate::own_load::{Images, OwnLoad};
 
 /// The variable that names a file with the translation, for a process that cannot run `docker compose`.
