@@ -9,6 +9,7 @@
 //!
 //! Faults only become shorter, so the limits of the drawn plan still hold.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::plan::PlannedFault;
@@ -122,19 +123,24 @@ impl Footprint {
 }
 
 /// Moves starts and heals until no fault prevents another. Returns the plan sorted by start.
-pub(crate) fn separate(mut waiting: Vec<PlannedFault>, cluster: usize) -> Vec<PlannedFault> {
+pub(crate) fn separate(drawn: Vec<PlannedFault>, cluster: usize) -> Vec<PlannedFault> {
     let footprint = |planned: &PlannedFault| planned.fault.footprint(cluster);
     let rank = |planned: &PlannedFault| {
         let Footprint { nodes, changes_links, needs, .. } = footprint(planned);
         (planned.start, needs, changes_links, nodes)
     };
     let mut placed: Vec<PlannedFault> = Vec::new();
-    while let Some(next) = (0..waiting.len()).min_by_key(|&position| rank(&waiting[position])) {
-        let mut fault = waiting.remove(next);
+    // Faults of equal rank keep the order in which they began to wait.
+    let mut turns = 0..;
+    let mut waiting =
+        BTreeMap::from_iter(drawn.into_iter().map(|it| ((rank(&it), turns.next()), it)));
+    let mut ended = 0;
+    while let Some((_, mut fault)) = waiting.pop_first() {
         let own = footprint(&fault);
         let start = fault.start;
+        ended += placed[ended..].iter().take_while(|other| other.stop <= start).count();
         let mut in_force: Vec<&mut PlannedFault> =
-            placed.iter_mut().filter(|other| other.stop > start).collect();
+            placed[ended..].iter_mut().filter(|other| other.stop > start).collect();
         let footprints: Vec<Footprint> = in_force.iter().map(|other| footprint(other)).collect();
         if own.is_prevented_by(&footprints, cluster) {
             let middle = start + (fault.stop - start) / 2;
@@ -153,7 +159,7 @@ pub(crate) fn separate(mut waiting: Vec<PlannedFault>, cluster: usize) -> Vec<Pl
         if fault.start == start {
             placed.push(fault);
         } else if fault.start + LENGTH_MIN <= fault.stop {
-            waiting.push(fault);
+            waiting.insert((rank(&fault), turns.next()), fault);
         }
     }
     placed

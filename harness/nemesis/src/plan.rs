@@ -92,18 +92,20 @@ pub fn plan(options: &PlanOptions) -> Vec<PlannedFault> {
     faults
 }
 
-/// Gives some of the faults that have the cluster to themselves a staged variant of their kind.
+/// Gives some of the faults that have the cluster to themselves a staged variant of their kind. `faults`
+/// must be sorted by start time.
 fn stage(faults: &mut [PlannedFault], options: &PlanOptions, rng: &mut ChaCha8Rng) {
     for &kind in &options.kinds {
         let mut deck = ShuffledVariants::new(kind, options, |fault| fault.length_min().is_some());
         let lengths = deck.variants.iter().filter_map(|fault| fault.length_min());
         let Some(length_min) = lengths.max() else { continue };
+        let mut quiet_from = Duration::ZERO;
         for index in 0..faults.len() {
             let PlannedFault { start, stop, .. } = faults[index];
-            let is_near = |other: &&PlannedFault| {
-                other.start < stop + STAGED_MARGIN && start < other.stop + STAGED_MARGIN
-            };
-            let has_room = start + length_min <= stop && faults.iter().filter(is_near).count() == 1;
+            let is_alone = quiet_from <= start
+                && faults.get(index + 1).is_none_or(|next| stop + STAGED_MARGIN <= next.start);
+            quiet_from = quiet_from.max(stop + STAGED_MARGIN);
+            let has_room = start + length_min <= stop && is_alone;
             if faults[index].kind == kind && has_room && rng.random_bool(STAGED_SHARE) {
                 faults[index].fault = deck.draw(rng);
             }

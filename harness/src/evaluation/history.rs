@@ -162,13 +162,11 @@ impl<'a> ComparedCampaign<'a> {
         let mut cases = finding.cases();
         cases.retain(|case| owner.evaluation.counts.cases.contains_key(*case));
         // One anomaly can hide another in the same history, as a lost write hides a stale read.
-        let may_be_hidden = |case: &str| {
-            finding.signature().is_wrong_data()
-                && self
-                    .evaluation
-                    .failing_findings()
-                    .any(|it| it.signature().is_wrong_data() && it.cases().contains(case))
-        };
+        let wrong_data =
+            self.evaluation.failing_findings().filter(|it| it.signature().is_wrong_data());
+        let with_wrong_data = BTreeSet::from_iter(wrong_data.flat_map(Finding::cases));
+        let may_be_hidden =
+            |case: &str| finding.signature().is_wrong_data() && with_wrong_data.contains(case);
         // A suite's case always has the same faults, but a search chooses them at random.
         let had_trigger = |counts: &CaseCounts| {
             let had = FaultsAndSettings { faults: counts.faults.clone(), ..Default::default() };

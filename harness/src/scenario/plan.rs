@@ -80,6 +80,7 @@ pub struct Setting {
 pub fn planned(steps: &[Step], setting: &Setting) -> Result<Vec<PlannedFault>, StepError> {
     let mut rng = ChaCha8Rng::seed_from_u64(setting.seed);
     let mut faults: Vec<PlannedFault> = Vec::with_capacity(steps.len());
+    let mut ended = 0;
     for (number, step) in (1..).zip(steps) {
         // Drawn for each step, needed or not, so that a seed in one step does not affect another.
         let (own, drawn): (u64, u64) = (rng.random(), rng.random());
@@ -95,7 +96,10 @@ pub fn planned(steps: &[Step], setting: &Setting) -> Result<Vec<PlannedFault>, S
             return Err(StepError::Empty { number });
         }
         let may_overlap = step.is_at_event() || step.names_same() || *kind == nemesis::faults::HOLD;
-        if !may_overlap && faults.iter().any(overlaps) {
+        if !step.names_same() {
+            ended += faults[ended..].iter().take_while(|other| other.stop <= step.at).count();
+        }
+        if !may_overlap && faults[ended..].iter().any(overlaps) {
             return Err(StepError::Overlap { number, fault: step.fault.clone() });
         }
         if step.end() > setting.time_limit {

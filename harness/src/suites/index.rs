@@ -1,13 +1,14 @@
 //! `index.html`: an overview of one run of a suite.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use maud::{Markup, html};
 use report::exit_code::Exit;
 use report::html::verdict_class;
 use report::words;
 
-use super::record::{NightRecord, Record, items_of};
+use super::items::FailingItems;
+use super::record::{NightRecord, Record};
 use super::{coverage, sample_report, trends};
 use crate::evaluation::{Evaluation, Item};
 use crate::executor::key_figures::KeyFigures;
@@ -18,6 +19,7 @@ use crate::render::page::{page, report_link, sign};
 const TREND_MAX: usize = 14;
 /// Most rows of a table. `junit.xml` has all runs.
 const ROWS_MAX: usize = 1_000;
+const COLUMNS_MAX: usize = 100;
 
 /// The page with all runs of a suite, newest first, with the names of their folders.
 pub(super) fn render_suite_runs<'a>(
@@ -123,18 +125,19 @@ fn left_out(count: usize, shown: usize, noun: &str) -> Markup {
 
 /// The matrix: rows are workloads with their variants, columns are faults.
 fn matrix(record: &Record, evaluation: &Evaluation) -> Markup {
-    let mut columns: Vec<&str> = Vec::new();
+    let mut known = BTreeSet::new();
+    let faults = record.cases.iter().map(|case| case.faults.as_str());
+    let mut columns = Vec::from_iter(faults.filter(|faults| known.insert(*faults)));
+    columns.truncate(COLUMNS_MAX);
     let mut rows: Vec<(&str, &str)> = Vec::new();
     let mut cells: BTreeMap<(&str, &str), BTreeMap<&str, &str>> = BTreeMap::new();
     for case in &record.cases {
-        if !columns.contains(&case.faults.as_str()) {
-            columns.push(&case.faults);
-        }
         let row = (case.workload.as_str(), case.variant.as_str());
         rows.extend((!cells.contains_key(&row)).then_some(row));
         cells.entry(row).or_default().insert(&case.faults, &case.id);
     }
     let by_case = record.by_case();
+    let items = FailingItems::new(record, evaluation);
     html! {
         section #matrix {
             h2 { "Matrix" }
@@ -153,7 +156,7 @@ fn matrix(record: &Record, evaluation: &Evaluation) -> Markup {
                                 }
                                 @for faults in &columns {
                                     @match cells[&(workload, variant)].get(faults) {
-                                        Some(case) => (cell(by_case.get(case).map_or(&[], Vec::as_slice), evaluation)),
+                                        Some(case) => (cell(by_case.get(case).map_or(&[], Vec::as_slice), &items)),
                                         None => td.none {},
                                     }
                                 }
@@ -163,6 +166,7 @@ fn matrix(record: &Record, evaluation: &Evaluation) -> Markup {
                 }
             }
             (left_out(rows.len(), ROWS_MAX, "row"))
+            (left_out(known.len(), COLUMNS_MAX, "column"))
             p.note {
                 "Each cell shows the worst verdict, how many seeds were run, the share of \
                  scheduled operations that were served, and the worst p99 latency, failover and \
@@ -173,13 +177,16 @@ fn matrix(record: &Record, evaluation: &Evaluation) -> Markup {
     }
 }
 
-fn cell(runs: &[&RunRecord], evaluation: &Evaluation) -> Markup {
+fn cell(runs: &[&RunRecord], items: &FailingItems<'_>) -> Markup {
     if runs.is_empty() {
         return html! { td.none { "not run" } };
     }
-    let of_case = evaluation.failing_items().filter(|item| item.cases.contains(&runs[0].case));
-    let items = of_case.chain(runs.iter().flat_map(|run| items_of(run, evaluation)));
-    let mut own = Evaluation { items: items.cloned().collect(), ..Evaluation::default() };
+    let of_runs = runs.iter().flat_map(|run| items.of_run(run));
+    let positions = BTreeSet::from_iter(items.of_case(&runs[0].case).chain(of_runs));
+    // The verdict needs no more of an item, whose lists may be as long as the suite.
+    let bare = |it: &Item| Item::new(it.kind.clone(), it.exit, String::new());
+    let own = positions.into_iter().map(|position| bare(items.all[position]));
+    let mut own = Evaluation { items: own.collect(), ..Evaluation::default() };
     // Its runs have missed, and it has attempts left.
     if own.items.is_empty()
         && runs.iter().all(|run| run.exit() != Exit::Valid && run.accepted.is_none())
@@ -190,7 +197,7 @@ fn cell(runs: &[&RunRecord], evaluation: &Evaluation) -> Markup {
     let is_accepted = own.items.is_empty() && runs.iter().any(|run| run.accepted.is_some());
     let word = if is_accepted { "accepted" } else { own.verdict_word() };
     let telling = runs.iter().max_by_key(|run| {
-        (items_of(run, &own).len(), run.accepted.is_some(), run.exit() == Exit::Valid)
+        (items.of_run(run).len(), run.accepted.is_some(), run.exit() == Exit::Valid)
     });
     let shown = telling.and_then(|run| run.folder.as_deref());
     let seeds = runs.iter().filter(|run| !run.repetition).count();
@@ -349,5 +356,18 @@ mod tests {
             assert!(page.contains(part), "{part} is not in {page}");
         }
         assert!(!page.contains("<b>7"));
+    }
+
+    /// With a cost that is quadratic in the runs or in the cases, this takes minutes.
+    #[test]
+    fn many_failed_runs_of_one_case_and_of_many_cases_are_rendered() {
+        let cases = Vec::from_iter((0..1_000).map(|it| case("register", &format!("kill n{it}"))));
+        let failed =
+            |seed| run(&cases[(seed as usize).saturating_sub(4_000)], seed, Exit::Invalid.code());
+        let record = record(cases.clone(), (0..5_000).map(failed).collect());
+        let began = std::time::Instant::now();
+        assert!(render(&record, &[]).contains("900 further columns"));
+        assert!(crate::suites::junit::render(&record).unwrap().contains(r#"failures="1000""#));
+        assert!(began.elapsed().as_secs() < 20, "{:?}", began.elapsed());
     }
 }

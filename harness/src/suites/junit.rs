@@ -1,12 +1,14 @@
 //! `junit.xml` of a whole suite: one test suite for each workload, and one test for each case. The
 //! seeds are in the text of a test, so that its name stays the same from night to night.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quick_junit::{Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
 use report::exit_code::Exit;
 
-use super::record::{Record, items_of};
+use super::items::FailingItems;
+use super::record::Record;
 use crate::evaluation::{Item, ItemKind};
 use crate::executor::run_record::RunRecord;
 use crate::render::junit::test_status;
@@ -15,31 +17,25 @@ use crate::render::junit::test_status;
 pub(super) fn render(record: &Record) -> Result<String, SerializeError> {
     let mut report = Report::new(record.suite.as_str());
     let evaluation = record.evaluate();
+    let failing = FailingItems::new(record, &evaluation);
     // The items that have no failed run among the test cases.
-    let mut rest =
-        Vec::from_iter(evaluation.failing_items().filter(|item| item.kind != ItemKind::Shard));
-    let mut workloads: Vec<&str> = Vec::new();
-    for case in &record.cases {
-        if !workloads.contains(&case.workload.as_str()) {
-            workloads.push(&case.workload);
-        }
-    }
+    let mut rest = BTreeSet::from_iter(0..failing.all.len());
     let by_case = record.by_case();
-
-    for workload in workloads {
-        let mut suite = TestSuite::new(workload);
-        for case in record.cases.iter().filter(|case| case.workload == workload) {
-            let runs = by_case.get(case.id.as_str()).map_or(&[][..], Vec::as_slice);
-            let mut items: Vec<&Item> = Vec::new();
-            for item in runs.iter().flat_map(|run| items_of(run, &evaluation)) {
-                rest.retain(|other| !std::ptr::eq(*other, item));
-                items.retain(|other| !std::ptr::eq(*other, item));
-                items.push(item);
-            }
-            suite.add_test_case(test_of_case(&case.id, runs, &items));
+    let (mut suites, mut positions) = (Vec::new(), BTreeMap::new());
+    for case in &record.cases {
+        let runs = by_case.get(case.id.as_str()).map_or(&[][..], Vec::as_slice);
+        let own = BTreeSet::from_iter(runs.iter().flat_map(|run| failing.of_run(run)));
+        let items = Vec::from_iter(own.iter().map(|position| {
+            rest.remove(position);
+            failing.all[*position]
+        }));
+        let position = *positions.entry(&case.workload).or_insert(suites.len());
+        if position == suites.len() {
+            suites.push(TestSuite::new(case.workload.as_str()));
         }
-        report.add_test_suite(suite);
+        suites[position].add_test_case(test_of_case(&case.id, runs, &items));
     }
+    report.add_test_suites(suites);
     if !record.skipped.is_empty() {
         let mut suite = TestSuite::new("skipped");
         for skipped in &record.skipped {
@@ -49,7 +45,8 @@ pub(super) fn render(record: &Record) -> Result<String, SerializeError> {
         }
         report.add_test_suite(suite);
     }
-    let (metrics, others): (Vec<_>, Vec<_>) = rest.into_iter().partition(|item| {
+    let rest = rest.into_iter().map(|it| failing.all[it]).filter(|it| it.kind != ItemKind::Shard);
+    let (metrics, others): (Vec<_>, Vec<_>) = rest.partition(|item| {
         matches!(item.kind, ItemKind::Regression(_) | ItemKind::UndecidedSlowdown(_))
     });
     for (name, items) in [("suite", others), ("regressions", metrics)] {

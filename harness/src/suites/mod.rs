@@ -19,6 +19,7 @@ mod coverage;
 pub(crate) mod definition;
 mod files;
 mod index;
+mod items;
 mod junit;
 mod last_good;
 pub(crate) mod merge;

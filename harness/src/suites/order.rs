@@ -20,8 +20,9 @@ pub(super) fn order<'a>(
 ) -> Vec<usize> {
     let mut last_run: BTreeMap<&str, &str> = BTreeMap::new();
     let mut failed: BTreeMap<&str, usize> = BTreeMap::new();
+    let by_id = BTreeMap::from_iter(cases.iter().map(|case| (&case.id, case)));
     for (age, suite_run) in suite_runs.into_iter().enumerate() {
-        let unchanged = suite_run.cases.iter().filter(|case| cases.contains(case));
+        let unchanged = suite_run.cases.iter().filter(|case| by_id.get(&case.id) == Some(case));
         let unchanged: BTreeSet<_> = unchanged.map(|case| &case.id).collect();
         for run in &suite_run.runs {
             if unchanged.contains(&run.case) {

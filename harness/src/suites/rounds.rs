@@ -1,15 +1,21 @@
 //! Chooses the seeds of a suite's runs. Pure.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use report::exit_code::Exit;
 use systems::seed::stream;
 
 use super::definition::Case;
 use super::record::NightRecord;
 use crate::executor::jobs::Job;
+use crate::executor::run_record::RunRecord;
 use crate::executor::seeds::{SEED_LIMIT, conclusive_seed};
 
 /// Most characters of a case in the name of a folder, which has at most 255 with the seed and a suffix.
 const NAME_MAX: usize = 200;
+/// Seeds are chosen by the fault plan of a run of at most this length, which has room for every fault.
+const PLANNED_MAX: Duration = Duration::from_secs(600);
 
 fn job(case: &Case, seed: u64) -> Job {
     let id = &case.record.id;
@@ -33,13 +39,11 @@ pub(super) fn turn(case: &Case, seed: u64, pair: usize) -> Job {
 
 /// For each case that showed a defect the last time, a run with the same seed.
 pub(super) fn failed_seeds(cases: &[Case], earlier: &[NightRecord]) -> Vec<Job> {
+    let nights = Vec::from_iter(earlier.iter().map(|night| night.record.by_case()));
     let retry = |case: &Case| {
-        let id = &case.record.id;
-        let last = earlier.iter().find(|night| night.record.runs_of(id).next().is_some())?;
-        let failed = last
-            .record
-            .runs_of(id)
-            .find(|run| matches!(run.exit(), Exit::Invalid | Exit::NotRecovered));
+        let last = nights.iter().find_map(|night| night.get(case.record.id.as_str()))?;
+        let failed =
+            last.iter().find(|run| matches!(run.exit(), Exit::Invalid | Exit::NotRecovered));
         Some(job(case, failed?.seed))
     };
     cases.iter().filter_map(retry).collect()
@@ -50,11 +54,23 @@ pub(super) struct Rounds {
     cases: Vec<Case>,
     seed: u64,
     next: u64,
+    /// The cases and seeds of the first `known_runs` runs of the suite.
+    finished: BTreeSet<(String, u64)>,
+    known_runs: usize,
 }
 
 impl Rounds {
     pub(super) fn new(cases: Vec<Case>, seed: u64) -> Rounds {
-        Rounds { cases, seed, next: 0 }
+        Rounds { cases, seed, next: 0, finished: BTreeSet::new(), known_runs: 0 }
+    }
+
+    /// Removes the jobs that are among `runs`, which are all runs of the suite so far. They ran before the
+    /// suite was interrupted, and a second run would overwrite the folder.
+    pub(super) fn without_finished(&mut self, mut jobs: Vec<Job>, runs: &[RunRecord]) -> Vec<Job> {
+        let new = &runs[std::mem::replace(&mut self.known_runs, runs.len())..];
+        self.finished.extend(new.iter().map(|run| (run.case.clone(), run.seed)));
+        jobs.retain(|job| !self.finished.contains(&(job.name.clone(), job.seed)));
+        jobs
     }
 
     /// The runs of all cases, or of `only` this case.
@@ -64,10 +80,11 @@ impl Rounds {
         let mut jobs = Vec::new();
         for case in self.cases.iter().filter(|case| only.is_none_or(|only| case.record.id == only))
         {
+            let planned = case.spec.clone().duration(case.spec.time_limit.min(PLANNED_MAX));
             for number in 0..u64::from(case.record.seeds) {
                 let which = round * u64::from(case.record.seeds) + number;
                 let seed = stream(self.seed, &format!("{} {which}", case.record.id)) % SEED_LIMIT;
-                jobs.push(job(case, conclusive_seed(&case.spec, seed)));
+                jobs.push(job(case, conclusive_seed(&planned, seed)));
             }
         }
         jobs
@@ -122,7 +139,7 @@ mod tests {
             [CaseRecord { seeds: 2, ..case("register", "kill,pause") }, case("set", "kill")]
                 .map(|record| Case::new(record).unwrap())
                 .to_vec();
-        let rounds = || Rounds { cases: cases.clone(), seed: 7, next: 0 };
+        let rounds = || Rounds::new(cases.clone(), 7);
         let mut first = rounds();
         let jobs: Vec<Job> = (0..3).flat_map(|_| first.next_round(None)).collect();
         let mut slots: Vec<String> = jobs.iter().map(|job| job.slot.clone()).collect();

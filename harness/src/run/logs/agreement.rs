@@ -1,13 +1,13 @@
 //! The checks of an adapter file's `[logs.agree]`: all nodes, across their restarts, must log the same value
 //! for a key. For example, only one node may log `became leader at term 7`.
 
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::collections::{BTreeMap, BTreeSet, HashMap, btree_map};
 use std::fs::File;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::ops::Range;
+use std::io::{self, BufRead, BufReader, BufWriter, Read, Seek, Write};
 use std::os::unix::fs::FileExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use platform::{NodeId, output};
 use report::log_lines::{self, Line};
@@ -18,8 +18,10 @@ use workloads::history::EventKind;
 
 use crate::failure::AGREEMENT_PREFIX;
 
-/// Maximum number of keys in memory, about 100 MB. The logs are read several times if they have more keys.
+/// Maximum number of keys in memory, about 100 MB.
 const KEYS_MAX: usize = 800_000;
+/// So many bits of its hash choose the file for a key that does not fit into memory.
+const PART_BITS: u32 = 6;
 /// Maximum length of a quoted log line, in characters.
 const LINE_MAX: usize = 190;
 /// Maximum length of a key or value in a sentence, in characters.
@@ -57,6 +59,8 @@ struct Scan {
     keys: u64,
     /// The contradiction that was complete first, with the earlier line first.
     conflict: Option<[Statement; 2]>,
+    /// Why some statements were not compared.
+    error: Option<io::Error>,
 }
 
 /// The check for the rule `name`. Its verdict is unknown if no line matches, because a pattern with a typo
@@ -65,6 +69,10 @@ pub(crate) fn check(name: &str, rule: &AgreementRule, logs: &[NodeLog]) -> Check
     let name = format!("{AGREEMENT_PREFIX}{name}");
     match scan(rule, logs, KEYS_MAX) {
         Scan { conflict: Some(conflict), .. } => violation(&name, rule, logs, conflict),
+        Scan { error: Some(error), .. } => Check {
+            reason: Some(format!("cannot keep the keys of the rule in a temporary file: {error}")),
+            ..Check::new(&name, Verdict::Unknown, "not all log lines were compared".to_owned())
+        },
         Scan { lines: 0, .. } => Check {
             reason: Some(format!(
                 "no log line matches `{}`; correct the pattern, or let the nodes log such lines",
@@ -83,65 +91,98 @@ pub(crate) fn check(name: &str, rule: &AgreementRule, logs: &[NodeLog]) -> Check
     }
 }
 
-/// Compares all statements with at most `keys_max` keys in memory. If there are more, the keys are split by
-/// their hashes, and each part is compared on its own.
+/// Compares all statements, with at most `keys_max` keys in memory. Each log is read once.
 fn scan(rule: &AgreementRule, logs: &[NodeLog], keys_max: usize) -> Scan {
-    let mut total = Scan::default();
-    let mut parts = Vec::new();
-    parts.push(0..u128::MAX);
-    while let Some(hashes) = parts.pop() {
-        match scan_part(rule, logs, &hashes, keys_max) {
-            Some(Scan { lines, keys, conflict }) => {
-                total.lines += lines;
-                total.keys += keys;
-                conflict.into_iter().for_each(|conflict| total.add_conflict(conflict));
-            }
-            None => {
-                let middle = hashes.start.midpoint(hashes.end);
-                parts.extend([hashes.start..middle, middle..hashes.end]);
-            }
-        }
-    }
-    total
-}
-
-/// Compares the statements whose keys have these `hashes`. `None` if there are more than `keys_max` keys.
-fn scan_part(
-    rule: &AgreementRule,
-    logs: &[NodeLog],
-    hashes: &Range<u128>,
-    keys_max: usize,
-) -> Option<Scan> {
     let mut scan = Scan::default();
-    let mut first_by_key: HashMap<u128, Statement> = HashMap::new();
-    for (position, log) in logs.iter().enumerate() {
+    // The folder of the run is on a disk, whereas /tmp may be in memory.
+    let folder = logs.first().and_then(|log| log.path.parent()).unwrap_or(Path::new(""));
+    let mut table = KeyTable::new(folder, keys_max, 0);
+    let compared = logs.iter().enumerate().try_for_each(|(position, log)| {
         for Line { offset, text, .. } in log.whole_lines() {
             for (fact, LoggedFact { key, value }) in rule.facts(&text).enumerate() {
-                // A collision of two keys would be a false failure, so their hashes have 128 bits.
-                let key_hash = u128::from(hash((0, &key))) << 64 | u128::from(hash((1, &key)));
                 let time = (log.time_at)(offset);
-                if !hashes.contains(&key_hash) || log.is_outside_of_cluster(offset, time) {
+                if log.is_outside_of_cluster(offset, time) {
                     continue;
                 }
                 scan.lines += u64::from(fact == 0);
                 let value_hash = if value.is_empty() { hash(log.node) } else { hash(value) };
                 let new = Statement { value_hash, log: position, offset, fact, time };
-                match first_by_key.entry(key_hash) {
-                    Entry::Vacant(entry) => drop(entry.insert(new)),
-                    Entry::Occupied(mut entry) => {
-                        let old = *entry.get();
-                        let pair = if new.time < old.time { [new, old] } else { [old, new] };
-                        entry.insert(pair[0]);
-                        if old.value_hash != new.value_hash {
-                            scan.add_conflict(pair);
-                        }
-                    }
-                }
-                (first_by_key.len() <= keys_max).then_some(())?;
+                table.add([hash((0, &key)), hash((1, &key))], new, &mut scan)?;
             }
         }
+        Ok(())
+    });
+    scan.error = compared.and_then(|()| table.finish(&mut scan)).err();
+    scan
+}
+
+/// The hash of a key. A collision of two keys would be a false failure, so it has 128 bits.
+type KeyHash = [u64; 2];
+
+/// The earliest statement about each key. Once the table is full, the statements about further keys go to
+/// temporary files by their hashes, and each file then gets a table of its own.
+struct KeyTable<'a> {
+    first_by_key: HashMap<KeyHash, Statement>,
+    keys_max: usize,
+    folder: &'a Path,
+    files: BTreeMap<u64, BufWriter<File>>,
+    /// The number of tables that have passed these keys on.
+    depth: u32,
+}
+
+impl KeyTable<'_> {
+    fn new(folder: &Path, keys_max: usize, depth: u32) -> KeyTable<'_> {
+        KeyTable { first_by_key: HashMap::new(), keys_max, folder, files: BTreeMap::new(), depth }
     }
-    Some(Scan { keys: first_by_key.len() as u64, ..scan })
+
+    fn add(&mut self, key: KeyHash, new: Statement, scan: &mut Scan) -> io::Result<()> {
+        let is_full = self.first_by_key.len() >= self.keys_max;
+        match self.first_by_key.entry(key) {
+            Entry::Occupied(mut entry) => {
+                let old = *entry.get();
+                let pair = if new.time < old.time { [new, old] } else { [old, new] };
+                entry.insert(pair[0]);
+                if old.value_hash != new.value_hash {
+                    scan.add_conflict(pair);
+                }
+            }
+            Entry::Vacant(entry) if !is_full => drop(entry.insert(new)),
+            Entry::Vacant(_) => {
+                let part = key[0].rotate_right(self.depth * PART_BITS) % (1 << PART_BITS);
+                let file = match self.files.entry(part) {
+                    btree_map::Entry::Occupied(file) => file.into_mut(),
+                    btree_map::Entry::Vacant(place) => {
+                        place.insert(BufWriter::new(tempfile::tempfile_in(self.folder)?))
+                    }
+                };
+                let Statement { value_hash, log, offset, fact, time } = new;
+                let words = [key[0], key[1], value_hash, log as u64, offset, fact as u64, time];
+                file.write_all(words.map(u64::to_ne_bytes).as_flattened())?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Frees the table, and compares the statements in its files.
+    fn finish(self, scan: &mut Scan) -> io::Result<()> {
+        scan.keys += self.first_by_key.len() as u64;
+        drop(self.first_by_key);
+        for file in self.files.into_values() {
+            let mut file = BufReader::new(file.into_inner()?);
+            file.rewind()?;
+            let mut table = KeyTable::new(self.folder, self.keys_max, self.depth + 1);
+            let mut words = [[0; 8]; 7];
+            while !file.fill_buf()?.is_empty() {
+                file.read_exact(words.as_flattened_mut())?;
+                let [high, low, value_hash, log, offset, fact, time] =
+                    words.map(u64::from_ne_bytes);
+                let [log, fact] = [log, fact].map(|it| it as usize);
+                table.add([high, low], Statement { value_hash, log, offset, fact, time }, scan)?;
+            }
+            table.finish(scan)?;
+        }
+        Ok(())
+    }
 }
 
 fn hash(value: impl Hash) -> u64 {
@@ -172,13 +213,13 @@ impl NodeLog {
             })
         };
         let cuts = self.process_starts.iter().copied().chain([length]);
-        let cuts = Vec::from_iter(cuts.filter(|offset| !is_line_start(*offset)));
+        let cuts = BTreeSet::from_iter(cuts.filter(|offset| !is_line_start(*offset)));
         let mut lines =
             log_lines::all(&self.path).take_while(move |it| it.offset < length).peekable();
         std::iter::from_fn(move || {
             let line = lines.next()?;
             let end = lines.peek().map_or(length, |next| next.offset);
-            Some(match cuts.iter().rfind(|cut| (line.offset + 1..=end).contains(cut)) {
+            Some(match cuts.range(line.offset + 1..=end).next_back() {
                 None => Some(line),
                 // The first line of the next process continues the line that was cut short.
                 Some(&cut) if cut < end => log_lines::since(&self.path, cut).next(),
@@ -302,13 +343,21 @@ mod tests {
     }
 
     #[test]
-    fn little_memory_gives_the_same_first_conflict() {
+    fn little_memory_gives_the_same_first_conflict_and_reads_each_line_once() {
         let folder = tempfile::tempdir().unwrap();
         let right = String::from_iter((100..400).map(|index| format!("applied {index} a\n")));
         let wrong = right.replace("170 a", "170 b").replace("350 a", "350 b");
-        let logs = logs(&folder, &[&right, &wrong]);
-        for keys_max in [7, 1_000] {
-            let Scan { lines, keys, conflict } = scan(&rule(APPLIED), &logs, keys_max);
+        let mut logs = logs(&folder, &[&right, &wrong]);
+        let reads = std::rc::Rc::new(std::cell::Cell::new(0));
+        let counter = reads.clone();
+        logs[0].time_at = Box::new(move |offset| {
+            counter.update(|count| count + 1);
+            offset
+        });
+        for keys_max in [2, 1_000] {
+            let Scan { lines, keys, conflict, error } = scan(&rule(APPLIED), &logs, keys_max);
+            assert!(error.is_none(), "{error:?}");
+            assert_eq!(reads.take(), 300);
             assert_eq!((lines, keys, conflict.unwrap()[1].offset), (600, 300, 70 * 14));
         }
     }

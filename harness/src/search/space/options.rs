@@ -192,12 +192,14 @@ impl Space {
 
 /// An offer for each different value, whose weight is the number of times that it is listed.
 fn offers<'a>(prefix: &str, values: &'a [String]) -> Vec<Offer<&'a str>> {
-    let offer = |value: &'a String| Offer {
+    let mut weights = std::collections::BTreeMap::new();
+    values.iter().for_each(|value| *weights.entry(value).or_default() += 1.0);
+    let offer = |(value, weight): (&'a String, f64)| Offer {
         value: value.as_str(),
         switch: Kind::Setting.named(format!("{prefix}{value}")),
-        weight: values.iter().filter(|other| *other == value).count() as f64,
+        weight,
     };
-    std::collections::BTreeSet::from_iter(values).into_iter().map(offer).collect()
+    weights.into_iter().map(offer).collect()
 }
 
 /// The value of an option as a run writes it.

@@ -1,0 +1,55 @@
+//! Finds the failing items in which a run has a part, without a search through all items for each run.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use report::exit_code::Exit;
+
+use super::record::Record;
+use crate::evaluation::{Evaluation, Item, ItemKind};
+use crate::executor::run_record::RunRecord;
+use crate::failure::Signature;
+
+/// The failing items of an evaluation. A `usize` is a position in [`FailingItems::all`].
+pub(super) struct FailingItems<'a> {
+    pub(super) all: Vec<&'a Item>,
+    by_case: BTreeMap<&'a str, Vec<usize>>,
+    by_failure: BTreeMap<&'a Signature, Vec<usize>>,
+}
+
+impl<'a> FailingItems<'a> {
+    pub(super) fn new(record: &'a Record, evaluation: &'a Evaluation) -> FailingItems<'a> {
+        let all = Vec::from_iter(evaluation.failing_items());
+        let mut by_case: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+        let mut listed = Vec::new();
+        for (position, item) in all.iter().enumerate() {
+            item.cases.iter().for_each(|case| by_case.entry(case).or_default().push(position));
+            listed.extend(item.failures.iter().map(|it| (it.in_any_workload(), position)));
+        }
+        let seen = BTreeSet::from_iter(record.runs.iter().flat_map(|run| &run.remaining));
+        let by_failure = seen.into_iter().map(|seen| {
+            (seen, listed.iter().filter(|(own, _)| own.names(seen)).map(|it| it.1).collect())
+        });
+        FailingItems { all, by_case, by_failure: by_failure.collect() }
+    }
+
+    /// The items that name `case`.
+    pub(super) fn of_case(&self, case: &str) -> impl Iterator<Item = usize> {
+        self.by_case.get(case).into_iter().flatten().copied()
+    }
+
+    /// The items in which `run` has a part.
+    pub(super) fn of_run(&self, run: &RunRecord) -> BTreeSet<usize> {
+        let has_part = |position: &usize| match self.all[*position].kind {
+            ItemKind::Inconclusive => run.exit() != Exit::Valid && run.remaining.is_empty(),
+            // The first releases stored no failures for a run.
+            ItemKind::Finding(_) => {
+                run.evidence.is_none()
+                    && run.accepted.is_none()
+                    && matches!(run.exit(), Exit::Invalid | Exit::NotRecovered)
+            }
+            _ => false,
+        };
+        let of_failures = run.remaining.iter().flat_map(|seen| &self.by_failure[seen]);
+        self.of_case(&run.case).filter(has_part).chain(of_failures.copied()).collect()
+    }
+}
