@@ -60,6 +60,9 @@ const TABLE_CHECKSUM: ChecksumType = ChecksumType::XXH3;
 const TABLE_COMPRESSION: DBCompressionType = DBCompressionType::Lz4;
 
 const ENGINE_LOG_BYTES: usize = 1 << 20;
+/// Each snapshot adds to the manifest, copies it and reads it. RocksDB writes a new manifest once the
+/// old one has this size, and six times the size that it began with.
+const MANIFEST_BYTES: usize = 8 << 10;
 
 /// The cache of recent keys takes this fraction (1/n) of the size of the write buffer.
 const RECENT_KEYS_SHARE: usize = 4;
@@ -141,6 +144,9 @@ impl RocksdbStateStore {
         options.set_write_buffer_size(config.write_buffer_bytes);
         options.set_max_log_file_size(ENGINE_LOG_BYTES);
         options.set_keep_log_file_num(2);
+        options.set_max_manifest_file_size(MANIFEST_BYTES);
+        // A new manifest must not need megabytes on a disk that is nearly full.
+        options.set_manifest_preallocation_size(MANIFEST_BYTES);
         let damage = Arc::new(Damage::new(directory));
         let was_damaged = damage.was_noted();
         let own = cluster.clone();

@@ -194,3 +194,60 @@ fn open_received(
 fn engine(what: &'static str, error: &rocksdb::Error) -> SnapshotError {
     SnapshotError::Engine { what, reason: error.to_string() }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::fs;
+
+    use super::super::{DamagedState, MANIFEST_BYTES};
+    use super::*;
+    use crate::command::Versioned;
+    use crate::config::RocksdbConfig;
+    use crate::medium::Condition;
+    use crate::state_machine::{Changes, StateStore};
+    use crate::types::{LogIndex, Term};
+
+    #[test]
+    fn the_manifest_of_snapshots_stays_small_and_its_readers_follow_its_renewal() {
+        let directory = tempfile::tempdir().unwrap();
+        let (group, copy) = (directory.path().join("group"), directory.path().join("copy"));
+        let open = |path| RocksdbStateStore::open(path, &RocksdbConfig::STANDARD).unwrap();
+        let mut store = open(&group);
+        let (mut manifests, mut index) = (BTreeSet::new(), LogIndex(0));
+        while manifests.len() < 2 {
+            index.0 += 1;
+            let applied = LogPosition { index, term: Term(1) };
+            let keys = [(index.to_string().into(), Some(Versioned::default()))].into();
+            store.write(Changes { applied, keys, ..Changes::default() }).unwrap();
+            // A pass of the scrub takes several steps, each beside a snapshot.
+            let step = ScrubStep { bytes_max: 256, has_peers: false, is_short_of_room: false };
+            let scrub = std::thread::spawn(store.begin_scrub(step));
+            let snapshot = store.take_snapshot(&Configuration::default()).unwrap();
+            let progress = scrub.join().unwrap().unwrap();
+            assert!(progress.damaged == 0 && progress.condition == Condition::Intact);
+            let files = snapshot.directory().unwrap();
+            let name = fs::read_to_string(files.join("CURRENT")).unwrap();
+            let bytes = fs::metadata(files.join(name.trim())).unwrap().len();
+            assert!(bytes < 2 * MANIFEST_BYTES as u64, "{bytes} bytes after {index} snapshots");
+            manifests.insert(name);
+        }
+        while !store.begin_scrub(ScrubStep {
+            bytes_max: u64::MAX,
+            has_peers: false,
+            is_short_of_room: false,
+        })()
+        .inspect(|progress| assert_eq!(progress.damaged, 0))
+        .unwrap()
+        .is_complete
+        {}
+        let state = store.group.state();
+        drop(store);
+        assert_eq!(DamagedState::open(&state).unwrap().last_entry().unwrap(), index);
+        let intact = RocksdbStateStore::intact_copy(std::slice::from_ref(&group), index);
+        intact.unwrap().unwrap().create_directory(&copy).unwrap();
+        for path in [&group, &copy] {
+            assert!(open(path).get(index.to_string().as_bytes()).unwrap().is_some());
+        }
+    }
+}
