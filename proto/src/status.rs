@@ -10,6 +10,11 @@ use tonic::Status;
 
 use crate::kv::ErrorDetail;
 
+/// The header in which a call may name its cluster, by the `cluster_id` of a status.
+pub const CLUSTER_HEADER: &str = "breakwater-cluster";
+/// The beginning of the message with which a node of another cluster refuses such a call.
+pub const DIFFERENT_CLUSTERS: &str = "the endpoints belong to different clusters";
+
 const TYPE_URL: &str = "type.googleapis.com/breakwater.kv.v1.ErrorDetail";
 
 /// `google.rpc.Status`.

@@ -30,16 +30,22 @@
 //! Groups that are added later have the incarnations of their founders in the shard map. A node
 //! with another incarnation starts without a configuration, like one that joins.
 //!
+//! If all first members have lost their data, only the members that were added later remember the
+//! cluster. They keep dialling the first members. A node that they reach during its bootstrap
+//! records that, and never completes the bootstrap. A single first member has no peer to wait for,
+//! so it listens for [`FOUNDING_WAIT`] first.
+//!
 //! Limits: a directory that was replaced by an older copy of itself is not detected; and first
-//! members that have all lost their data, or a single first member, bootstrap a new cluster, unless
-//! their configuration names members that were added later. That cluster has another identity
-//! (`cluster_id.rs`), so it exchanges no data with the old members.
+//! members that have all lost their data bootstrap a new cluster if no old member reaches them in
+//! time. That cluster has another identity (`cluster_id.rs`), so it exchanges no data with the old
+//! members, and clients that know both refuse it.
 
 mod admission;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -48,6 +54,11 @@ pub(crate) use self::admission::{Direction, NotAdmitted};
 use crate::cluster_id::ClusterId;
 use crate::data_dir::DataDirError;
 use crate::types::NodeId;
+
+/// The time for which a single first member listens for the members of an earlier cluster. They
+/// dial at least once a second (`transport/peer_link.rs`). A request that arrives meanwhile is
+/// retried for longer, so it succeeds in a new cluster.
+pub(crate) const FOUNDING_WAIT: Duration = Duration::from_millis(1_250);
 
 /// The role of a node in the bootstrap of its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,7 +79,8 @@ pub enum Standing {
 pub struct FoundersRecord {
     /// The node's own role.
     pub standing: Standing,
-    /// The incarnations of the first members that the node has met.
+    /// The incarnations of the first members that the node has met. During the bootstrap, an entry
+    /// for the node itself means that an existing cluster has claimed it as a member.
     pub incarnations: BTreeMap<u64, u64>,
 }
 
@@ -149,12 +161,27 @@ struct State {
     reached: BTreeMap<NodeId, u64>,
     /// The peers that have stored this node's incarnation.
     known_to: BTreeSet<NodeId>,
+    /// Does the bootstrap still wait for calls from an earlier cluster?
+    is_listening: bool,
 }
 
 impl Founders {
     /// The record of a node with this incarnation. `first` are the members that the cluster begins
     /// with, this node included; they matter during the bootstrap only.
     pub fn new(
+        node: NodeId,
+        incarnation: u64,
+        first: BTreeSet<NodeId>,
+        record: FoundersRecord,
+        keep: Keep,
+    ) -> Result<Founders, DataDirError> {
+        let founders = Founders::listening(node, incarnation, first, record, keep)?;
+        founders.stop_listening()?;
+        Ok(founders)
+    }
+
+    /// Like [`Self::new`], but the bootstrap does not end before [`Self::stop_listening`].
+    pub(crate) fn listening(
         node: NodeId,
         incarnation: u64,
         mut first: BTreeSet<NodeId>,
@@ -168,12 +195,14 @@ impl Founders {
             heard: BTreeMap::new(),
             reached: BTreeMap::new(),
             known_to: BTreeSet::new(),
+            is_listening: true,
         });
         let founders = Founders { node, incarnation, others: first, state, standing, keep };
         // Stored at once, so that a later start with other options does not change the role.
         (founders.keep)(&founders.lock().record)?;
-        founders.begin(&mut founders.lock())?;
-        if founders.standing() == Standing::Bootstrapping {
+        if founders.with_record(|record| founders.is_claimed(record)) {
+            log_claim(node);
+        } else if founders.standing() == Standing::Bootstrapping && !founders.others.is_empty() {
             let others: Vec<u64> = founders.others.iter().map(|node| node.0).collect();
             tracing::info!(
                 node = node.0,
@@ -182,6 +211,36 @@ impl Founders {
             );
         }
         Ok(founders)
+    }
+
+    /// Lets the bootstrap end. Waits for the disk.
+    pub(crate) fn stop_listening(&self) -> Result<(), DataDirError> {
+        let mut state = self.lock();
+        state.is_listening = false;
+        self.begin(&mut state)
+    }
+
+    /// Records that a member of the cluster `named` looks for this node. If that cluster began
+    /// without this data directory, the bootstrap never ends. Waits for the disk.
+    pub(crate) fn called_by(&self, peer: NodeId, named: &ClusterId) -> Result<(), DataDirError> {
+        let mut state = self.lock();
+        // Another first member holds up the bootstrap by its own refusal.
+        if state.record.standing != Standing::Bootstrapping
+            || self.others.contains(&peer)
+            || self.is_claimed(&state.record)
+            || !named.is_known()
+            || named.founders.get(&self.node.0) == Some(&self.incarnation)
+        {
+            return Ok(());
+        }
+        log_claim(self.node);
+        // This holds even if it cannot be stored.
+        state.record.incarnations.insert(self.node.0, self.incarnation);
+        (self.keep)(&state.record)
+    }
+
+    fn is_claimed(&self, record: &FoundersRecord) -> bool {
+        record.standing == Standing::Bootstrapping && record.incarnations.contains_key(&self.node.0)
     }
 
     /// The identity of this node.
@@ -215,6 +274,8 @@ impl Founders {
         let Greeting { node, incarnation, standing } = peer;
         let known = state.record.incarnations.get(&node.0).copied();
         match (state.record.standing, standing) {
+            // The other first members must not begin without this node either.
+            _ if self.is_claimed(&state.record) => Err(MeetError::LostData(self.node)),
             // A joined node has no vote that it could have lost.
             (_, Standing::Joined) => Ok(()),
             _ if known == Some(incarnation) => Ok(()),
@@ -283,7 +344,8 @@ impl Founders {
         let all_met = self.others.iter().all(|other| {
             state.known_to.contains(other) && record.incarnations.contains_key(&other.0)
         });
-        if record.standing == Standing::Bootstrapping && all_met {
+        let may_begin = all_met && !state.is_listening && !self.is_claimed(&record);
+        if record.standing == Standing::Bootstrapping && may_begin {
             record.standing = Standing::Founder;
             (self.keep)(&record)?;
             state.record = record;
@@ -297,6 +359,16 @@ impl Founders {
         // A record is replaced as a whole, so a panic cannot leave it half changed.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn log_claim(node: NodeId) {
+    tracing::warn!(
+        "node {node} has no data, but an existing cluster knows it as a member, so it starts no new \
+         cluster and serves no keys\n\
+         hint: remove it (`ctl member remove {node}`), delete its data, start it with --join and \
+         all members in --peers, and add it again; if the cluster has no majority left, use \
+         `recover`; for a separate cluster, use an empty directory and another --cluster"
+    );
 }
 
 impl fmt::Debug for Founders {
@@ -450,6 +522,21 @@ mod tests {
         let record: FoundersRecord = serde_json::from_str(stored).unwrap();
         assert_eq!(record.standing, Standing::Bootstrapping);
         assert_eq!(serde_json::to_string(&record).unwrap(), stored);
+    }
+
+    #[test]
+    fn first_members_that_all_lost_their_data_give_way_to_an_added_member() {
+        let ((one, disk), (two, _), (three, _)) =
+            (bootstrapping(1, 21), bootstrapping(2, 22), bootstrapping(3, 23));
+        one.called_by(NodeId(4), &ClusterId::parse("1:b,2:c,3:d").unwrap()).unwrap();
+        // A node that waits to be added names no cluster.
+        two.called_by(NodeId(4), &ClusterId::default()).unwrap();
+        let one = start(1, 21, &disk, Standing::Bootstrapping);
+        all_meet(&[&two, &three]);
+        for (from, to) in [(&one, &two), (&two, &one), (&one, &three), (&three, &one)] {
+            assert!(matches!(meet(from, to), Err(MeetError::LostData(NodeId(1)))));
+            assert_eq!(from.standing(), Standing::Bootstrapping);
+        }
     }
 
     #[test]

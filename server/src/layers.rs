@@ -57,6 +57,12 @@ pub trait Layers: Debug + Send + Sync {
     /// Gets the headers of each request by which a peer introduces itself.
     fn meet(&self, _headers: &mut MetadataMap) {}
 
+    /// The time for which an empty node that is alone in its `--peers` listens for the members of
+    /// an earlier cluster, before it starts a new one.
+    fn founding_wait(&self) -> Duration {
+        crate::bootstrap::FOUNDING_WAIT
+    }
+
     /// Does an open watch go on behind changes that the node does not remember, instead of ending?
     fn watch_skips_gap(&self) -> bool {
         false

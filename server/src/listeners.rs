@@ -217,11 +217,10 @@ impl Ports {
         served: Served,
     ) -> Vec<JoinHandle<()>> {
         let Served { api, peers, groups, readiness, directory, stops } = served;
-        let large_requests = api.large_requests.clone();
         let front = |routes: Routes, port: Port| {
             let (guard, metrics) = (Arc::clone(&access.guard), Arc::clone(&access.metrics));
             GrpcMiddleware::new(routes, port, guard, metrics, config.limits.message_bytes_max)
-                .admitting(large_requests.clone())
+                .admitting(api.clone())
         };
         let shared = |api: &Api| {
             let mut routes = Routes::builder();
@@ -271,9 +270,8 @@ impl Ports {
                 readiness,
                 directory,
             };
-            let (kv, admin) = (KvService::new(api.clone()), AdminService::new(api));
-            let gateway = Gateway::new(kv, admin, gateway).admitting(large_requests);
-            let router = gateway.on_loopback(http.listen.ip().is_loopback()).into_router();
+            let (kv, admin) = (KvService::new(api.clone()), AdminService::new(api.clone()));
+            let router = Gateway::new(kv, admin, gateway).admitting(&api).into_router();
             serving.push(tokio::spawn(serve_http(incoming, router, stops)));
         }
         serving

@@ -11,9 +11,9 @@ use crate::data_dir::{DataDir, new_incarnation};
 use crate::driver::{Node, NodeConfig, PeerSender};
 use crate::error::ServerError;
 use crate::layers::Layers;
-use crate::log_store::MemoryLogStore;
 #[cfg(feature = "rocksdb")]
-use crate::log_store::{OnDamage, SegmentLogStore};
+use crate::log_store::SegmentLogStore;
+use crate::log_store::{MemoryLogStore, OnDamage};
 use crate::membership::Configuration;
 use crate::metrics::Metrics;
 use crate::raft_log_bridge::raft_logger;
@@ -42,7 +42,7 @@ pub(crate) fn open_directory(
         Storage::Memory => {
             // A node without a data directory is another incarnation after each restart.
             let keep = Box::new(|_: &FoundersRecord| Ok(()));
-            let founders = Founders::new(config.node, new_incarnation(), first, new, keep)?;
+            let founders = Founders::listening(config.node, new_incarnation(), first, new, keep)?;
             Ok((None, founders))
         }
         #[cfg(feature = "rocksdb")]
@@ -56,7 +56,7 @@ pub(crate) fn open_directory(
                 }
                 checked => checked?,
             }
-            let founders = Founders::new(config.node, incarnation, first, record, keep)?;
+            let founders = Founders::listening(config.node, incarnation, first, record, keep)?;
             Ok((Some(data), founders))
         }
         #[cfg(not(feature = "rocksdb"))]
@@ -71,7 +71,6 @@ pub(crate) fn open(
     #[cfg_attr(not(feature = "rocksdb"), expect(unused_variables, reason = "nothing is on disk"))]
     limits: SpaceLimits,
     data: Option<&DataDir>,
-    #[cfg_attr(not(feature = "rocksdb"), expect(unused_variables, reason = "nothing is on disk"))]
     founders: &Arc<Founders>,
     metrics: Arc<Metrics>,
     peers: Box<dyn PeerSender>,
@@ -84,7 +83,17 @@ pub(crate) fn open(
             let log = Box::new(MemoryLogStore::new());
             let node_config = node_config(config, bootstrap(config, &first), metrics, layers);
             let states = KeepingSnapshots { stores: MemoryStateStores, count };
-            Ok((Node::start(node_config, log, states, peers)?, first))
+            let founders = Some(Arc::clone(founders));
+            let node = Node::start_within(
+                None,
+                founders,
+                node_config,
+                log,
+                states,
+                peers,
+                OnDamage::Refuse,
+            )?;
+            Ok((node, first))
         }
         #[cfg(feature = "rocksdb")]
         Some(data) => {
@@ -126,6 +135,7 @@ pub(crate) fn open(
             let scrubbed = data.for_scrub(Arc::clone(founders), &first)?;
             let node = Node::start_within(
                 Some(crate::driver::OnDisk { space, command_version, scrubbed }),
+                Some(Arc::clone(founders)),
                 node_config,
                 log,
                 states,

@@ -8,10 +8,11 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::api::{Api, ApiConfig, Readiness};
+use crate::bootstrap::{Founders, Standing};
 use crate::bug::Bugs;
-use crate::config::ServerConfig;
+use crate::config::{Mode, ServerConfig};
 use crate::data_dir::DataDir;
-use crate::driver::{Node, NodeHandle};
+use crate::driver::{EXIT_STORAGE, Node, NodeHandle};
 use crate::error::ServerError;
 use crate::layers::{Layers, NoLayers};
 use crate::listeners::{Access, Listeners, Ports, Served, first_directory};
@@ -100,8 +101,17 @@ impl Server {
 
         let transfers = Arc::new(TransferCounts::default());
         let opening = config.clone();
-        let opened = tokio::task::spawn_blocking(move || open_directory(&opening)).await;
-        let (data, founders) = opened??;
+        // With other first members, the bootstrap waits for them instead.
+        let listens =
+            config.mode == Mode::Replicated && config.admits_peers() && config.peers.len() == 1;
+        let opened = tokio::task::spawn_blocking(move || {
+            let (data, founders) = open_directory(&opening)?;
+            if !listens {
+                founders.stop_listening()?;
+            }
+            Ok::<_, ServerError>((data, Arc::new(founders)))
+        });
+        let (data, founders) = opened.await??;
         let introduction = Introduction {
             node: config.node,
             cluster: config.cluster.clone(),
@@ -109,7 +119,7 @@ impl Server {
             storage: config.storage.name(),
             shards: config.shards,
             advertised,
-            founders: Arc::new(founders),
+            founders,
         };
         let peers = PeersConfig {
             introduction: introduction.clone(),
@@ -152,6 +162,12 @@ impl Server {
         let api_config = api_config(&config, &directory, view, &metrics);
         let api = Api::new(api_config, node.handle(), connections.clone(), resharding)
             .with_layers(Arc::clone(&layers));
+        let founding = found_later(
+            Arc::clone(&introduction.founders),
+            layers.founding_wait(),
+            accepting_stops.clone(),
+        );
+        let is_new = introduction.founders.standing() == Standing::Bootstrapping;
         let (stop_peers, peers_stop) = watch::channel(false);
         let peers = PeerServiceConfig {
             introduction,
@@ -171,7 +187,7 @@ impl Server {
             groups = node.handle().groups().len(),
             "serving"
         );
-        let serving = ports.serve(
+        let mut serving = ports.serve(
             &config,
             &access,
             Served {
@@ -185,6 +201,9 @@ impl Server {
                 stops: accepting_stops,
             },
         );
+        if listens && is_new {
+            serving.push(tokio::spawn(founding));
+        }
         Ok(Server {
             address,
             http_address,
@@ -253,6 +272,16 @@ impl Server {
             tracing::error!("close the stores: {error}");
         }
         tracing::info!("stopped");
+    }
+}
+
+/// Starts a cluster of this node alone after `wait`, unless an existing cluster has claimed the node.
+async fn found_later(founders: Arc<Founders>, wait: Duration, mut stops: watch::Receiver<bool>) {
+    if tokio::time::timeout(wait, stops.changed()).await.is_err()
+        && let Ok(Err(error)) = tokio::task::spawn_blocking(move || founders.stop_listening()).await
+    {
+        tracing::error!("start the cluster: {error}");
+        crate::exit(EXIT_STORAGE);
     }
 }
 

@@ -18,6 +18,7 @@ use crate::KvRequest;
 use crate::kv::pipelined_request::Request;
 use crate::kv::pipelined_response::Response;
 use crate::kv::{PipelineError, PipelinedRequest};
+use crate::status::DIFFERENT_CLUSTERS;
 
 /// The server accepts no larger requests. This is checked here, because the error of the gRPC
 /// library looks like a broken connection.
@@ -142,6 +143,9 @@ impl Client {
     where
         F: Future<Output = Result<R, Failure>>,
     {
+        if self.addresses.len() > 1 && !self.connections.is_compared() {
+            self.compare_clusters(deadline).await?;
+        }
         let leader = if self.options.follow_leader { self.connections.leader() } else { None };
         let address = leader.as_deref().unwrap_or(&self.addresses[self.current]);
         let left = || deadline.saturating_duration_since(Instant::now());
@@ -155,10 +159,13 @@ impl Client {
             timeout,
         });
         let result = result.await;
-        if let Err(failure) = &result
-            && !failure.connected
-        {
-            self.connections.forget(address);
+        if let Err(failure) = &result {
+            if !failure.connected {
+                self.connections.forget(address);
+            }
+            if failure.message.starts_with(DIFFERENT_CLUSTERS) {
+                self.connections.set_compared(false);
+            }
         }
         result
     }

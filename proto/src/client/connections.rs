@@ -4,18 +4,20 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::fs;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
-use tonic::metadata::AsciiMetadataValue;
+use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
 use tonic::{ConnectError, Request, Status};
 
 use super::BoxFuture;
 use super::error::{Failure, describe};
+use super::identity::NamedCluster;
 use super::options::{ClientTls, Security, Token};
 use super::pipeline::Pipeline;
+use crate::status::CLUSTER_HEADER;
 
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -28,11 +30,17 @@ const WINDOW_BYTES: u32 = 4 << 20;
 #[derive(Debug, Default)]
 pub(super) struct Connections {
     shared: Mutex<Shared>,
+    /// Held while a client compares the clusters of its addresses.
+    pub(super) comparing: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug, Default)]
 struct Shared {
     open: BTreeMap<String, Connection>,
+    /// The cluster that all calls name.
+    cluster: Option<NamedCluster>,
+    /// Were the clusters of the addresses found to agree?
+    is_compared: bool,
     /// The address of the leader, according to a node.
     leader: Option<String>,
     /// The number of clients that share this, apart from the first.
@@ -47,7 +55,8 @@ struct Shared {
 pub(super) struct Connection {
     pub(super) address: String,
     pub(super) channel: Channel,
-    authorization: Option<AsciiMetadataValue>,
+    /// The token and the cluster.
+    headers: Arc<MetadataMap>,
     /// Opened by the first request that uses it.
     pipeline: Option<Pipeline>,
 }
@@ -83,17 +92,23 @@ impl Connections {
         security: &Security,
         timeout: Duration,
     ) -> Result<Connection, Failure> {
-        let authorization = security.token.as_ref().map(bearer).transpose()?;
+        let mut headers = MetadataMap::new();
+        if let Some(token) = &security.token {
+            headers.insert("authorization", bearer(token)?);
+        }
         let endpoint = endpoint(address, security.tls.as_ref(), timeout)?;
         let channel = match tokio::time::timeout(timeout, super::connect(&endpoint)).await {
             Ok(Ok(channel)) => channel,
             Ok(Err(error)) => return Err(Failure::unreachable(address, describe(&error))),
             Err(_) => return Err(Failure::unreachable(address, "no connection in time".into())),
         };
-        let address = address.to_owned();
-        let connection = Connection { address, channel, authorization, pipeline: None };
-        // If several clients connect at once, they all use the first one's connection.
         let mut shared = self.lock();
+        if let Some(cluster) = shared.cluster.as_ref().and_then(|it| it.founders.parse().ok()) {
+            headers.insert(CLUSTER_HEADER, cluster);
+        }
+        let (address, headers) = (address.to_owned(), Arc::new(headers));
+        let connection = Connection { address, channel, headers, pipeline: None };
+        // If several clients connect at once, they all use the first one's connection.
         let entry = shared.open.entry(connection.address.clone());
         Ok(entry.or_insert(connection).clone())
     }
@@ -104,7 +119,8 @@ impl Connections {
         if let Some(pipeline) = connection.pipeline.as_ref().filter(usable) {
             return pipeline.clone();
         }
-        let open = || Pipeline::open(connection.channel.clone(), connection.authorization.clone());
+        let open =
+            || Pipeline::open_with(connection.channel.clone(), (*connection.headers).clone());
         match self.lock().open.get_mut(&connection.address) {
             Some(shared) => match shared.pipeline.as_ref().filter(usable) {
                 Some(pipeline) => pipeline.clone(),
@@ -119,6 +135,28 @@ impl Connections {
     /// certain that nothing was sent.
     pub(super) fn forget(&self, address: &str) {
         self.lock().open.remove(address);
+    }
+
+    pub(super) fn cluster(&self) -> Option<NamedCluster> {
+        self.lock().cluster.clone()
+    }
+
+    /// Sets the cluster that calls name, and removes the connections that name another one.
+    pub(super) fn set_cluster(&self, cluster: Option<NamedCluster>) {
+        let mut shared = self.lock();
+        let founders = cluster.as_ref().map(|it| it.founders.as_bytes());
+        shared
+            .open
+            .retain(|_, it| it.headers.get(CLUSTER_HEADER).map(|it| it.as_bytes()) == founders);
+        shared.cluster = cluster;
+    }
+
+    pub(super) fn is_compared(&self) -> bool {
+        self.lock().is_compared
+    }
+
+    pub(super) fn set_compared(&self, is_compared: bool) {
+        self.lock().is_compared = is_compared;
     }
 
     /// The address of the leader, according to a node.
@@ -160,11 +198,7 @@ impl Connections {
 impl Connection {
     /// A unary request for this connection.
     pub(super) fn request<M>(&self, message: M) -> Request<M> {
-        let mut request = Request::new(message);
-        if let Some(authorization) = &self.authorization {
-            request.metadata_mut().insert("authorization", authorization.clone());
-        }
-        request
+        Request::from_parts((*self.headers).clone(), tonic::Extensions::new(), message)
     }
 }
 

@@ -186,6 +186,9 @@ impl Client {
         let mut cluster = lock(cluster);
         if cluster.watch.look(Instant::now()).is_some() {
             cluster.generation += 1;
+            // The file may name another cluster now.
+            self.connections.set_cluster(None);
+            self.connections.set_compared(false);
         }
         if cluster.generation == self.generation {
             return;

@@ -14,7 +14,8 @@
 //!   unknown for any of its attempts, the error is [`ClientError::Indefinite`];
 //! - a write that may have had an effect is retried only within a session, with the same sequence
 //!   number, so that it is applied once;
-//! - an operation ends within its timeout.
+//! - an operation ends within its timeout;
+//! - a client with several addresses uses only one cluster.
 
 mod admin;
 mod attempts;
@@ -22,6 +23,7 @@ mod backup;
 mod cluster_file;
 mod connections;
 mod error;
+mod identity;
 mod kv;
 mod lease;
 mod options;

@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 use prost::Message;
 use tokio::sync::oneshot;
 use tokio_stream::Stream;
-use tonic::metadata::AsciiMetadataValue;
+use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use tonic::transport::Channel;
 use tonic::{Request, Status, Streaming};
 
@@ -133,6 +133,14 @@ impl Waiter {
 impl Pipeline {
     /// Opens a stream on this connection. Must be called on a tokio runtime.
     pub fn open(channel: Channel, authorization: Option<AsciiMetadataValue>) -> Pipeline {
+        let mut headers = MetadataMap::new();
+        if let Some(authorization) = authorization {
+            headers.insert("authorization", authorization);
+        }
+        Pipeline::open_with(channel, headers)
+    }
+
+    pub(super) fn open_with(channel: Channel, headers: MetadataMap) -> Pipeline {
         let shared = Arc::new(Shared {
             state: Mutex::new(State {
                 last_id: 0,
@@ -145,7 +153,7 @@ impl Pipeline {
                 end: End::No,
             }),
         });
-        tokio::spawn(receive(channel, authorization, Arc::clone(&shared)));
+        tokio::spawn(receive(channel, headers, Arc::clone(&shared)));
         Pipeline(Arc::new(Owner(shared)))
     }
 
@@ -349,11 +357,9 @@ impl Stream for Frames {
 }
 
 /// Distributes the replies until the stream ends.
-async fn receive(channel: Channel, authorization: Option<AsciiMetadataValue>, shared: Arc<Shared>) {
-    let mut request = Request::new(Frames(Arc::clone(&shared)));
-    if let Some(authorization) = authorization {
-        request.metadata_mut().insert("authorization", authorization);
-    }
+async fn receive(channel: Channel, headers: MetadataMap, shared: Arc<Shared>) {
+    let request =
+        Request::from_parts(headers, tonic::Extensions::new(), Frames(Arc::clone(&shared)));
     let mut client = KvClient::new(channel).max_decoding_message_size(REPLY_BYTES_MAX);
     shared.cut(match client.pipeline(request).await {
         Ok(frames) => match receive_frames(frames.into_inner(), &shared).await {

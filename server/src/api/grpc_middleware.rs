@@ -17,7 +17,7 @@ use tonic::codegen::{Service, http};
 use tonic::service::Routes;
 use tonic::{Code, Status};
 
-use super::grpc::LargeRequests;
+use super::grpc::Api;
 use crate::metrics::{Metrics, Operation};
 use crate::security::{ConnectionHandle, Denial, Guard, Port};
 use crate::types::GroupId;
@@ -29,7 +29,7 @@ use super::status_details::DetailsForm;
 pub struct GrpcMiddleware {
     routes: Routes,
     shared: Arc<Shared>,
-    large_requests: Option<LargeRequests>,
+    api: Option<Arc<Api>>,
 }
 
 #[derive(Debug)]
@@ -50,12 +50,13 @@ impl GrpcMiddleware {
         message_bytes_max: usize,
     ) -> GrpcMiddleware {
         let shared = Shared { port, guard, metrics, message_bytes_max };
-        GrpcMiddleware { routes: routes.prepare(), shared: Arc::new(shared), large_requests: None }
+        GrpcMiddleware { routes: routes.prepare(), shared: Arc::new(shared), api: None }
     }
 
-    /// Refuses large calls before their messages are read, if there is no room for them.
-    pub(crate) fn admitting(self, large_requests: LargeRequests) -> GrpcMiddleware {
-        GrpcMiddleware { large_requests: Some(large_requests), ..self }
+    /// Refuses the calls that `api` has no room for before their messages are read, and counts
+    /// replies until they are sent.
+    pub(crate) fn admitting(self, api: Api) -> GrpcMiddleware {
+        GrpcMiddleware { api: Some(Arc::new(api)), ..self }
     }
 }
 
@@ -86,6 +87,7 @@ impl Service<http::Request<Body>> for GrpcMiddleware {
         let authorization = request.headers().get(http::header::AUTHORIZATION);
         let authorization = authorization.map(http::HeaderValue::as_bytes);
         let operation = operation(path);
+        let api = self.api.as_ref().filter(|_| !path.starts_with("/breakwater.raft."));
         let caller = match shared.guard.admit(shared.port, path, authorization) {
             Ok(caller) => caller,
             Err(denial) => {
@@ -107,12 +109,22 @@ impl Service<http::Request<Body>> for GrpcMiddleware {
         request.extensions_mut().insert(caller);
         let shared = Arc::clone(shared);
         let started = Instant::now();
-        if let Some(large_requests) = &self.large_requests {
-            request = large_requests.guard(request);
+        let account = match api.map(|api| api.admit_call(&request)).transpose() {
+            Ok(account) => account,
+            Err(status) => {
+                let answer = shared.answered(operation, started, status.into_http());
+                return Box::pin(std::future::ready(Ok(form.convert(answer))));
+            }
+        };
+        if let Some(api) = api {
+            request = api.large_requests.guard(request);
         }
         let answer = self.routes.call(request);
         Box::pin(async move {
-            let answer = answer.await?;
+            let mut answer = answer.await?;
+            if let Some(account) = account {
+                answer = account.count(answer);
+            }
             Ok(form.convert(shared.answered(operation, started, answer)))
         })
     }

@@ -3,10 +3,12 @@
 //! One thread serves all groups: it keeps the order within each group without any bookkeeping, and
 //! on a machine with few cores a second one would only take time from the network threads.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::mpsc::{Receiver, Sender};
+use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
+
+use prost::Message as _;
 
 use super::storage_watch::Activity;
 use crate::layers::{Layers, StateMachineLayer};
@@ -26,6 +28,10 @@ use super::housekeeping::Chore;
 use super::inbox::{Inbox, PendingRead, Urgency};
 use super::messages::{NodeError, ReadReply};
 use super::reply_to::WakeList;
+
+/// Size of the outcomes after which the apply thread waits until the core thread has taken them. A
+/// short entry can find large values, so the size of the entries is no limit for their outcomes.
+const OUTCOME_BYTES_MAX: usize = 8 << 20;
 
 /// The state machines of a node.
 pub(super) type Machines<S> = BTreeMap<GroupId, Machine<S>>;
@@ -175,6 +181,8 @@ pub(super) struct ApplyThread<S: StateStores> {
     pub(super) activity: Activity,
     /// Reads in the queue.
     pub(super) reads_waiting: Arc<AtomicUsize>,
+    /// Size of the outcomes since the last wait for the core thread.
+    pub(super) outcome_bytes: usize,
 }
 
 impl<S: StateStores> ApplyThread<S> {
@@ -184,11 +192,19 @@ impl<S: StateStores> ApplyThread<S> {
         while let Ok(tasks) = self.tasks.recv() {
             let mut completions = Vec::new();
             let mut urgency = Urgency::CanWait;
-            for task in tasks {
+            let mut tasks = VecDeque::from(tasks);
+            while let Some(task) = tasks.pop_front() {
                 if !matches!(task, ApplyTask::Entries { urgent: false, .. } | ApplyTask::Measure) {
                     urgency = Urgency::Now;
                 }
-                completions.extend(activity.during(|| self.perform(task))?);
+                completions.extend(activity.during(|| self.perform(task, &mut tasks))?);
+                if self.outcome_bytes >= OUTCOME_BYTES_MAX {
+                    self.outcome_bytes = 0;
+                    let (waiter, taken) = channel();
+                    completions.push(Completion::Awaited(waiter));
+                    self.inbox.complete(completions.drain(..), Urgency::Now);
+                    let _ = taken.recv();
+                }
             }
             if !completions.is_empty() {
                 self.inbox.complete(completions, urgency);
@@ -197,13 +213,26 @@ impl<S: StateStores> ApplyThread<S> {
         Ok(())
     }
 
-    fn perform(&mut self, task: ApplyTask) -> Result<Option<Completion>, StateMachineError> {
+    /// Performs a task, or a part of it. The rest goes to the front of `later`.
+    fn perform(
+        &mut self,
+        task: ApplyTask,
+        later: &mut VecDeque<ApplyTask>,
+    ) -> Result<Option<Completion>, StateMachineError> {
         match task {
-            ApplyTask::Entries { group, entries, bytes, urgent: _ } => {
+            ApplyTask::Entries { group, mut entries, mut bytes, urgent } => {
                 let hosted = self.machines.get_mut(&group).expect("added before its entries");
-                let Applied { entries, leases, events: _ } = hosted.apply(&entries)?;
+                hosted.machine.limit_outcomes(OUTCOME_BYTES_MAX);
+                let Applied { entries: applied, leases, events: _ } = hosted.apply(&entries)?;
                 let index = hosted.machine.applied().index;
-                Ok(Some(Completion::Applied { group, index, entries, leases, bytes }))
+                let outcome_bytes: usize = applied.iter().map(|it| it.outcome.encoded_len()).sum();
+                self.outcome_bytes += outcome_bytes;
+                entries.retain(|entry| entry.index > index);
+                if outcome_bytes >= OUTCOME_BYTES_MAX && !entries.is_empty() {
+                    let bytes = std::mem::take(&mut bytes);
+                    later.push_front(ApplyTask::Entries { group, entries, bytes, urgent });
+                }
+                Ok(Some(Completion::Applied { group, index, entries: applied, leases, bytes }))
             }
             ApplyTask::Reads { group, reads } => {
                 self.reads_waiting.fetch_sub(reads.len(), Ordering::Relaxed);

@@ -144,6 +144,7 @@ impl Changes {
             | Completion::FragmentsRead(_)
             | Completion::SnapshotSent { .. }
             | Completion::Measured(_)
+            | Completion::Awaited(_)
             | Completion::Compacted(_)
             | Completion::Scrubbed(_)
             | Completion::LogRead { .. } => {

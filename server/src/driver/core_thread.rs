@@ -15,10 +15,11 @@ use std::time::Instant;
 use raft::eraftpb;
 
 use super::storage_watch::StorageWatch;
+use crate::bootstrap::{Founders, Standing};
 use crate::log_store::LogPosition;
 use crate::metrics::Metrics;
-use crate::replica::{CommittedEntry, Input, Persist, SendSnapshot};
-use crate::types::{GroupId, NodeId, RequestId};
+use crate::replica::{CommittedEntry, Input, Persist, Rejection, ReplicaConfig, SendSnapshot};
+use crate::types::{GroupId, NodeId, RequestId, Role};
 
 use super::appends;
 use super::changes::Changes;
@@ -105,7 +106,10 @@ pub(super) struct Outbox {
 
 impl CoreThread {
     /// Runs until the inbox is closed.
-    pub(super) fn run(mut self) -> Result<(), Infallible> {
+    pub(super) fn run(mut self, founders: Option<Arc<Founders>>) -> Result<(), Infallible> {
+        if let Some(founders) = founders {
+            self.wait_for_bootstrap(&founders);
+        }
         loop {
             let intake = if self.outbox.is_backlogged() {
                 Intake::CompletionsOnly
@@ -136,6 +140,33 @@ impl CoreThread {
                         self.directory.set_repairs(group, repairs);
                     }
                     hosted.publish(group);
+                }
+            }
+        }
+    }
+
+    /// Refuses all requests until the bootstrap is complete or the inbox is closed, if a replica is
+    /// the only voter of its group. Other replicas cannot lead earlier, because they get no votes.
+    fn wait_for_bootstrap(&mut self, founders: &Founders) {
+        let ReplicaConfig { id, election_ticks, tick, .. } = self.changes.replica;
+        let is_waiting = || founders.standing() == Standing::Bootstrapping;
+        if !is_waiting() || !self.groups.replicas().iter().any(|it| it.status().voters == [id]) {
+            return;
+        }
+        while is_waiting() {
+            let taken = self.inbox.take(Intake::Everything, Instant::now() + tick);
+            for (_, lane) in taken.lanes {
+                refuse_all(lane.requests, Rejection::NotLeader { leader: None }.into());
+            }
+            if taken.closed {
+                return;
+            }
+        }
+        // The wait counts as the first election timeout.
+        for (_, hosted) in self.groups.iter_mut() {
+            for _ in 0..2 * election_ticks {
+                if hosted.replica().role() == Role::Follower {
+                    hosted.tick();
                 }
             }
         }
@@ -259,6 +290,7 @@ impl CoreThread {
                     hosted.step(Input::SnapshotSent { to, position, ok });
                 }
             }
+            Completion::Awaited(waiter) => drop(waiter),
             Completion::Measured(sizes) => {
                 if let Some(space) = &mut self.space {
                     space.measured(Instant::now(), sizes);

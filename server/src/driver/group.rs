@@ -136,6 +136,8 @@ pub(super) enum Completion {
         leases: Vec<LeaseChange>,
         bytes: usize,
     },
+    /// The apply thread waits until this is dropped.
+    Awaited(std::sync::mpsc::Sender<()>),
     Scrubbed(ScrubProgress),
     Installed {
         group: GroupId,

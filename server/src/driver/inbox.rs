@@ -326,14 +326,16 @@ impl Inbox {
         true
     }
 
-    /// Adds completions.
+    /// Adds completions, or drops them if the inbox is closed.
     pub(super) fn complete(
         &self,
         completions: impl IntoIterator<Item = Completion>,
         urgency: Urgency,
     ) {
         let mut queues = self.lock();
-        queues.completions.extend(completions);
+        if !queues.closed {
+            queues.completions.extend(completions);
+        }
         if urgency == Urgency::Now {
             self.notify(queues);
         }

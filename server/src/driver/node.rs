@@ -12,6 +12,7 @@ use raft::eraftpb;
 use tokio::sync::oneshot;
 
 use super::storage_watch::StorageWatch;
+use crate::bootstrap::Founders;
 use crate::command::{COMMAND_VERSION, LogCommand};
 use crate::layers::Layers;
 use crate::log_store::{LogStore, LogStoreError, OnDamage};
@@ -134,12 +135,14 @@ impl Node {
         states: S,
         peers: Box<dyn PeerSender>,
     ) -> Result<Node, StartError> {
-        Node::start_within(None, config, log, states, peers, OnDamage::Refuse)
+        Node::start_within(None, None, config, log, states, peers, OnDamage::Refuse)
     }
 
-    /// Like [`Self::start`], on states that may be damaged.
+    /// Like [`Self::start`], on states that may be damaged. A replica that is the only voter of its
+    /// group does nothing until the bootstrap of `founders` is complete.
     pub(crate) fn start_within<S: StateStores>(
         on_disk: Option<OnDisk>,
+        founders: Option<Arc<Founders>>,
         config: NodeConfig,
         log: Box<dyn LogStore>,
         mut states: S,
@@ -197,6 +200,7 @@ impl Node {
         };
         let apply_thread = ApplyThread {
             activity: storage.add("state"),
+            outcome_bytes: 0,
             machines,
             states,
             chores: chore_sender,
@@ -236,7 +240,7 @@ impl Node {
         node.threads.push(critical_thread::spawn("log", || log_thread.run())?);
         node.threads.push(critical_thread::spawn("housekeeping", || housekeeping.run())?);
         node.threads.push(critical_thread::spawn("apply", || apply_thread.run())?);
-        node.threads.push(critical_thread::spawn("core", || core_thread.run())?);
+        node.threads.push(critical_thread::spawn("core", || core_thread.run(founders))?);
         Ok(node)
     }
 
@@ -292,6 +296,16 @@ fn recover<S: StateStores>(
     }
     add_fragments(stores.log, &mut groups);
     Ok(Recovered { groups, machines, directory })
+}
+
+fn request(ask: Ask, sink: Arc<dyn AnswerSink>, tag: u64) -> Request {
+    let read = |query, sink| PendingRead { query, segments: None, reply: ReplyTo::sink(sink, tag) };
+    match ask {
+        Ask::Write(command) => Request::Write { command, reply: ReplyTo::sink(sink, tag) },
+        Ask::Read(query) => Request::Read(read(query, sink)),
+        Ask::ReadLocal(query) => Request::LocalRead(read(query, sink)),
+        Ask::KeepAlive { lease } => Request::KeepAlive { lease, reply: ReplyTo::sink(sink, tag) },
+    }
 }
 
 impl Drop for Node {
@@ -372,26 +386,25 @@ impl NodeHandle {
     /// Sends many requests at once, each with a tag. `sink` gets exactly one answer for each,
     /// possibly before this function returns.
     pub fn submit(&self, requests: Vec<(u64, GroupId, Ask)>, sink: &Arc<dyn AnswerSink>) {
-        let requests = requests.into_iter().map(|(tag, group, ask)| {
-            let request = match ask {
-                Ask::Write(command) => {
-                    Request::Write { command, reply: ReplyTo::sink(Arc::clone(sink), tag) }
-                }
-                Ask::Read(query) => {
-                    let reply = ReplyTo::sink(Arc::clone(sink), tag);
-                    Request::Read(PendingRead { query, segments: None, reply })
-                }
-                Ask::ReadLocal(query) => {
-                    let reply = ReplyTo::sink(Arc::clone(sink), tag);
-                    Request::LocalRead(PendingRead { query, segments: None, reply })
-                }
-                Ask::KeepAlive { lease } => {
-                    Request::KeepAlive { lease, reply: ReplyTo::sink(Arc::clone(sink), tag) }
-                }
-            };
-            (group, request)
-        });
+        let requests = requests
+            .into_iter()
+            .map(|(tag, group, ask)| (group, request(ask, Arc::clone(sink), tag)));
         self.inbox.requests(requests.collect());
+    }
+
+    /// Sends one request. Unless that fails, `sink` gets the answer.
+    pub(crate) async fn submit_one(
+        &self,
+        group: GroupId,
+        ask: Ask,
+        sink: Arc<dyn AnswerSink>,
+    ) -> Result<(), NodeError> {
+        match request(ask, sink, 0) {
+            request @ (Request::Write { .. } | Request::Read(_)) => {
+                self.inbox.request_with_others(group, request).await
+            }
+            request => self.inbox.request(group, request),
+        }
     }
 
     /// Watches a range of a group's keys, starting at a revision (0: now). The watch reports

@@ -13,6 +13,11 @@ pub trait AnswerSink: Send + Sync {
     /// Receives the answer to the request with this tag. The returned waker is woken after the last
     /// answer of a round.
     fn answer(&self, tag: u64, answer: Result<Answered, NodeError>) -> Option<Waker>;
+
+    /// Does nobody wait for the answers any more? Then writes that have not begun are skipped.
+    fn is_closed(&self) -> bool {
+        false
+    }
 }
 
 /// The destination of one answer. If it is dropped without one, the answer is [`NodeError::Lost`].
@@ -38,11 +43,11 @@ impl<T: Into<Answered>> ReplyTo<T> {
         ReplyTo(Some(Destination::Sink { sink, tag }))
     }
 
-    /// Is the caller known to be gone? A sink never is.
+    /// Is the caller known to be gone?
     pub(super) fn is_closed(&self) -> bool {
         match &self.0 {
             Some(Destination::Caller(sender)) => sender.is_closed(),
-            Some(Destination::Sink { .. }) => false,
+            Some(Destination::Sink { sink, .. }) => sink.is_closed(),
             None => true,
         }
     }

@@ -80,6 +80,7 @@ pub const LIMITS: &[&str] = &[
     "requests-in-flight",
     "waiting-bytes",
     "waiting-ms",
+    "unread-bytes",
     "proposals",
     "reads",
     "leases",

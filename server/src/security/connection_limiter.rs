@@ -18,6 +18,7 @@
 //!   happens.
 
 use std::collections::VecDeque;
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
@@ -66,6 +67,15 @@ struct Shared {
     state: Mutex<State>,
     /// Notified when the deadline was changed to an earlier one.
     deadline_changed: Notify,
+    unread: UnreadReplies,
+}
+
+/// The replies that wait for the client of a connection. The API counts them.
+#[derive(Debug, Default)]
+pub(crate) struct UnreadReplies {
+    pub(crate) bytes: AtomicUsize,
+    /// The encoded parts that the connection has not written yet.
+    pub(crate) frames: AtomicUsize,
 }
 
 #[derive(Debug)]
@@ -134,7 +144,12 @@ impl ConnectionLimiter {
         let deadline = Some(Instant::now() + timeout);
         let state =
             Mutex::new(State { class, is_settled: false, lacks_certificate: false, deadline });
-        let shared = Shared { limiter: Arc::clone(self), state, deadline_changed: Notify::new() };
+        let shared = Shared {
+            limiter: Arc::clone(self),
+            state,
+            deadline_changed: Notify::new(),
+            unread: UnreadReplies::default(),
+        };
         let handle = ConnectionHandle(Arc::new(shared));
         if is_overflow {
             self.add_overflow(&handle);
@@ -208,6 +223,20 @@ impl ConnectionHandle {
     pub fn refuse(&self) {
         self.count_refusal();
         self.set_deadline(Instant::now() + REFUSAL_TIMEOUT);
+    }
+
+    pub(crate) fn unread(&self) -> &UnreadReplies {
+        &self.0.unread
+    }
+
+    /// Closes the connection of a client that reads too slowly. That of a peer also carries Raft's
+    /// messages, and stays open.
+    pub(crate) fn evict(&self) {
+        if matches!(self.lock().class, Class::Client(_)) {
+            self.0.limiter.log.warn("connection", "its unread replies leave no room for others");
+            self.close();
+            self.set_deadline(Instant::now());
+        }
     }
 
     /// Closes the connection now if it is still over the limit.

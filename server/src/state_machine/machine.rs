@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use prost::Message as _;
+
 use super::locks;
 use super::overlay::Overlay;
 use super::query::{ChangeEvent, LeaseChange, LeaseStatus, Query, QueryReply};
@@ -72,6 +74,7 @@ pub struct StateMachine<S> {
     store: S,
     sessions: SessionTable,
     reports_events: bool,
+    outcome_bytes_max: usize,
 }
 
 impl<S: SnapshotStore> StateMachine<S> {
@@ -104,7 +107,7 @@ impl<S: StateStore> StateMachine<S> {
     /// Opens the state machine on what its store holds.
     pub fn new(store: S, _config: StateMachineConfig) -> Result<Self, StateMachineError> {
         let sessions = SessionTable::of(&store)?;
-        Ok(StateMachine { store, sessions, reports_events: false })
+        Ok(StateMachine { store, sessions, reports_events: false, outcome_bytes_max: usize::MAX })
     }
 
     /// Goes on with the state that `install` puts into the store.
@@ -120,6 +123,11 @@ impl<S: StateStore> StateMachine<S> {
     /// From now on, says in [`Applied::events`] which keys changed.
     pub fn report_events(&mut self) {
         self.reports_events = true;
+    }
+
+    /// From now on, [`Self::apply`] stops after the entry with which its outcomes reach this size.
+    pub(crate) fn limit_outcomes(&mut self, bytes_max: usize) {
+        self.outcome_bytes_max = bytes_max;
     }
 
     /// The last applied entry.
@@ -212,7 +220,8 @@ impl<S: StateStore> StateMachine<S> {
     ///
     /// After an error the state machine must not be used any more.
     pub fn apply(&mut self, entries: &[CommittedEntry]) -> Result<Applied, StateMachineError> {
-        let StateMachine { store, sessions, reports_events } = self;
+        let StateMachine { store, sessions, reports_events, outcome_bytes_max } = self;
+        let mut outcome_bytes = 0;
         let mut overlay = Overlay::new(store, *reports_events);
         let mut applied = Vec::with_capacity(entries.len());
         for entry in entries {
@@ -223,7 +232,11 @@ impl<S: StateStore> StateMachine<S> {
             let command = LogCommand::decode_entry(entry.data.clone())
                 .map_err(|source| StateMachineError::Command { index: entry.index, source })?;
             let outcome = apply_one(&mut overlay, sessions, command)?;
+            outcome_bytes += outcome.encoded_len();
             applied.push(AppliedEntry { index: entry.index, term: entry.term, outcome });
+            if outcome_bytes >= *outcome_bytes_max {
+                break;
+            }
         }
         let (changes, leases, events) = overlay.finish();
         if !entries.is_empty() {

@@ -144,12 +144,23 @@ impl HandshakeVerifier {
         header: MeetHeader,
         connection: Option<&ConnectionHandle>,
     ) -> Result<Greeting, Status> {
+        let Introduction { node, cluster, founders, .. } = self.introduction();
+        if founders.standing() == Standing::Bootstrapping
+            && (handshake.to, &handshake.cluster) == (node.0, cluster)
+        {
+            let (founders, named) = (Arc::clone(founders), header.cluster_id());
+            let from = NodeId(handshake.from);
+            let stored = tokio::task::spawn_blocking(move || founders.called_by(from, &named));
+            if let Ok(Err(error)) = stored.await {
+                tracing::error!("{error}");
+            }
+        }
         self.check(&handshake, &header).map_err(|reason| self.refuse(reason))?;
         let Some(peer) = greeting(&handshake) else {
             let from = handshake.from;
             return Err(self.refuse(format!("the handshake of node {from} has no incarnation")));
         };
-        let founders = Arc::clone(&self.config.introduction.founders);
+        let founders = Arc::clone(founders);
         let named = header.cluster_id();
         let heard =
             tokio::task::spawn_blocking(move || founders.admit(peer, &named, Direction::Incoming));

@@ -36,6 +36,7 @@ const BATCH_MESSAGES_MAX: usize = 256;
 /// The size at which a frame is closed.
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
+// `bootstrap::FOUNDING_WAIT` must be longer than a timeout and a backoff together.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_millis(500);
@@ -86,9 +87,11 @@ impl LinkConfig {
         }
     }
 
-    fn try_next_address(&self) {
+    /// Returns false if all addresses have been tried, and the first one is next.
+    fn try_next_address(&self) -> bool {
         let next = (self.at.load(Ordering::Relaxed) + 1) % self.addresses.len();
         self.at.store(next, Ordering::Relaxed);
+        next != 0
     }
 }
 
@@ -206,8 +209,8 @@ impl LinkTask {
                     }
                 }
             }
-            if !was_connected {
-                self.config.try_next_address();
+            if !was_connected && self.config.try_next_address() {
+                continue;
             }
             if started.elapsed() > GOOD_STREAM {
                 backoff = BACKOFF_MIN;

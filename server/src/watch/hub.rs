@@ -142,7 +142,7 @@ impl Watch {
         self.next - 1
     }
 
-    /// Goes on at this revision, without the changes before it.
+    /// Goes on at this revision, whatever was reported.
     pub(crate) fn skip_to(&mut self, revision: u64) {
         self.next = revision;
     }

@@ -42,6 +42,16 @@ pub(crate) enum Kind {
     Rocksdb,
 }
 
+/// No earlier cluster knows the address of a node at its first start.
+#[derive(Debug)]
+struct NewAddress;
+
+impl Layers for NewAddress {
+    fn founding_wait(&self) -> Duration {
+        Duration::ZERO
+    }
+}
+
 impl Cluster {
     pub(crate) async fn start(nodes: u64, storage: Kind) -> Cluster {
         Cluster::start_with_limits(nodes, storage, Limits::STANDARD).await
@@ -125,7 +135,10 @@ impl Cluster {
         change: impl Fn(ServerConfig) -> ServerConfig,
     ) -> Cluster {
         for (node, listener) in listeners {
-            let server = Server::start_on(change(cluster.config(node)), listener).await.unwrap();
+            let config = change(cluster.config(node));
+            let listeners = Listeners::with_clients(listener, &config).unwrap();
+            let server =
+                Server::start_layered(config, listeners, Arc::new(NewAddress)).await.unwrap();
             cluster.running.insert(node, server);
         }
         for group in 0..cluster.shards {

@@ -4,15 +4,16 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use serde_json::Value;
-use server::config::{HttpConfig, SecurityConfig};
+use server::config::{HttpConfig, Mode, SecurityConfig};
 use server::membership::Configuration;
 use server::types::GroupId;
-use server::{Limits, ServerConfig};
+use server::{Limits, Listeners, Server, ServerConfig};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::cluster::{Cluster, Kind};
 use crate::eventually::eventually;
+use crate::loopback::own_listener;
 
 pub(crate) fn with_http(config: ServerConfig) -> ServerConfig {
     let http = HttpConfig {
@@ -306,9 +307,17 @@ async fn health_readiness_and_status_tell_the_truth() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_web_page_whose_name_resolves_to_loopback_reads_and_writes_nothing() {
+async fn a_web_page_whose_name_resolves_to_the_node_reads_and_writes_nothing() {
+    // As in the image, the configured address is not loopback. The socket is.
     let cluster = start(1).await;
-    let node = http(&cluster, 1);
+    let mut config = with_http(cluster.config(1));
+    let mut listeners = Listeners::with_clients(own_listener(), &cluster.config(1)).unwrap();
+    listeners.http = Some(own_listener());
+    config.http.as_mut().unwrap().listen = "0.0.0.0:9001".parse().unwrap();
+    config.insecure_bind = true;
+    config.mode = Mode::Single;
+    let server = Server::start_with(config, listeners).await.unwrap();
+    let node = server.http_address().unwrap();
     assert_eq!(ask(node, "PUT /v1/kv/x", b"1").await.status, 200);
     let page = "Host: evil.example";
     for request in ["PUT /v1/kv/x", "GET /v1/kv/x", "DELETE /v1/kv/x", "GET /v1/kv", "GET /metrics"]

@@ -1,11 +1,11 @@
-//! Two clusters with the same name exchange no data, and `ctl status` tells them apart.
+//! Two clusters with the same name exchange no data, and clients tell them apart.
 
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
 use proto::admin::AddMember;
-use proto::client::{MemberChange, ReadMode};
+use proto::client::{Client, ClientOptions, MemberChange, ReadMode, Travel};
 use server::metrics::Refused;
 use server::types::{GroupId, NodeId};
 use server::{Server, ServerConfig};
@@ -16,6 +16,7 @@ use crate::damage::directory;
 use crate::eventually::eventually;
 use crate::loopback::own_listener;
 use crate::repair::{has, offline};
+use crate::timeouts::client_options;
 
 /// A cluster that began with node 1, has grown to this size, and has this key.
 async fn grown(nodes: u64, key: &'static str) -> Cluster {
@@ -53,21 +54,56 @@ async fn a_joined_node_at_a_reused_address_refuses_the_other_cluster() {
     assert_eq!(other.server(2).metrics().peer(NodeId(3)).connected.get(), 0);
 }
 
+fn alone(mut config: ServerConfig) -> ServerConfig {
+    config.peers.retain(|node, _| *node == NodeId(1));
+    config
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn the_status_fails_after_the_only_founder_has_begun_again() {
+async fn the_only_founder_starts_no_second_cluster_after_it_lost_its_data() {
     let mut cluster = grown(2, "key").await;
-    let endpoints = format!("{},{}", cluster.address(1), cluster.address(2));
-    let status = ["--endpoints", &endpoints, "--timeout", "30s", "status"];
-    assert_eq!(ctl(&status).await.2, 0);
     cluster.stop(1).await;
     cluster.wipe(1);
-    let alone = |mut config: ServerConfig| {
-        config.peers.remove(&NodeId(2));
-        config
-    };
-    cluster.restart_with(1, alone).await;
-    let (_, error, code) = ctl(&status).await;
-    assert!(code == 1 && error.contains("different clusters"), "{code}: {error}");
+    // Node 2 has no majority, and is gone when node 1 starts for the second time.
+    for other in [Some(2), None] {
+        cluster.restart_with(1, alone).await;
+        let mut client = cluster.impatient_client(1);
+        // The node retries this write for longer than a new node waits.
+        let refused = client.put("key", "other").await.unwrap_err();
+        assert!(!refused.is_indefinite(), "{refused}");
+        client.get_with("key", ReadMode::Local).await.unwrap_err();
+        assert!(!cluster.server(1).groups()[0].is_healthy);
+        for node in other.into_iter().chain([1]) {
+            cluster.stop(node).await;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn clients_refuse_endpoints_of_different_clusters() {
+    let (mut one, mut other) = tokio::join!(grown(1, "key"), grown(1, "other"));
+    let addresses = vec![other.address(1), one.address(1)];
+    let endpoints = addresses.join(",");
+    for command in [&["status"][..], &["get", "key"], &["put", "key", "w"]] {
+        let words = [&["--endpoints", &endpoints, "--timeout", "30s"], command].concat();
+        let (_, error, code) = ctl(&words).await;
+        assert!(code == 1 && error.contains("different clusters"), "{code}: {error}");
+    }
+    // The other cluster is down at first, and later the only one that answers.
+    other.stop(1).await;
+    let mut clients = [Travel::Pipelined, Travel::Unary]
+        .map(|travel| Client::new(addresses.clone(), ClientOptions { travel, ..client_options() }));
+    for client in &mut clients {
+        assert!(client.get("key").await.unwrap().found.is_some());
+    }
+    one.stop(1).await;
+    other.restart(1).await;
+    for client in &mut clients {
+        for _ in 0..2 {
+            let error = client.get("key").await.unwrap_err();
+            assert!(error.to_string().contains("different clusters"), "{error}");
+        }
+    }
 }
 
 fn swap(one: &Path, other: &Path) {

@@ -10,14 +10,17 @@ use proto::kv::{
     GetRequest, PipelineRequest, PipelineResponse, PipelinedRequest, PutRequest, RequestContext,
 };
 use server::Limits;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 use tokio_stream::StreamExt as _;
 use tonic::Streaming;
 use tonic::transport::Channel;
 
 use crate::cluster::{Cluster, Kind};
 use crate::eventually::eventually;
+use crate::http::{ask, with_http};
 #[cfg(feature = "rocksdb")]
-use crate::overload::{Process, connect};
+use crate::overload::Process;
 
 const LARGE: usize = 1_000_000;
 
@@ -101,31 +104,101 @@ async fn a_client_that_reads_gets_everything_however_much_it_is() {
     let cluster = Cluster::start_with_limits(1, Kind::Memory, limits).await;
     cluster.client(1).put("large", vec![7; LARGE]).await.unwrap();
     let replies =
-        send(cluster.channel(1).await, (0..300).map(|id| get(id, "large")).collect()).await;
-    for answer in read(replies, 300).await {
+        send(cluster.channel(1).await, (0..150).map(|id| get(id, "large")).collect()).await;
+    for answer in read(replies, 150).await {
         let Response::Get(answer) = answer else { panic!("{answer:?}") };
         assert_eq!(answer.found.unwrap().value.len(), LARGE);
     }
+    let client = KvClient::new(cluster.channel(1).await);
+    let calls = (0..150).map(async |_| {
+        let get =
+            GetRequest { context: Some(RequestContext::default()), key: "large".into(), mode: 0 };
+        client.clone().get(get).await.unwrap().into_inner().found.unwrap().value.len()
+    });
+    assert_eq!(futures_util::future::join_all(calls).await, [LARGE; 150]);
+}
+
+/// Sends calls on a connection that takes only the first bytes of each reply. Returns when all
+/// replies have begun, or the node has closed the connection.
+#[cfg(feature = "rocksdb")]
+async fn stall(address: &str, method: &str, calls: usize, message: &[u8]) -> impl Sized + use<> {
+    use tonic::codegen::{Service as _, http};
+
+    let endpoint = Channel::from_shared(format!("http://{address}")).unwrap();
+    let mut channel = endpoint.initial_stream_window_size(64).connect().await.unwrap();
+    let size = u32::try_from(message.len()).unwrap().to_be_bytes();
+    let body = http_body_util::Full::new(bytes::Bytes::from([&[0], &size[..], message].concat()));
+    let mut responses = Vec::new();
+    for _ in 0..calls {
+        let call = http::Request::post(format!("/breakwater.kv.v1.Kv/{method}"));
+        std::future::poll_fn(|context| channel.poll_ready(context)).await.unwrap();
+        responses.push(channel.call(call.body(tonic::body::Body::new(body.clone())).unwrap()));
+    }
+    (futures_util::future::join_all(responses).await, channel)
 }
 
 #[cfg(feature = "rocksdb")]
 #[test_tiers::tier(ci)]
 #[tokio::test(flavor = "multi_thread")]
-async fn unread_replies_take_little_memory() {
+async fn unread_replies_of_every_kind_take_little_memory_and_give_way_to_other_clients() {
+    use prost::Message;
+    use proto::kv::{
+        ScanRequest, TxnGet, TxnOperation, TxnRequest, WatchRequest, txn_operation::Operation,
+    };
+
     let directory = tempfile::tempdir().unwrap();
     let data = format!("--data={}", directory.path().display());
-    let (process, address) = Process::start(&["--storage=rocksdb", &data]);
+    let flags = ["--mode=single", "--set=limits.request-timeout=\"500ms\"", &data];
+    let (process, address) = Process::start(&flags);
     let mut other =
         proto::client::Client::new(vec![address.clone()], crate::timeouts::client_options());
     eventually("the node leads", async || other.put("large", vec![7; LARGE]).await.ok()).await;
-    let before = process.memory();
-    let unread =
-        send(connect(&address).await, (0..1_000).map(|id| get(id, "large")).collect()).await;
-    // Reads are answered in their order, so that those of the others come before these.
-    for _ in 0..10 {
-        other.get("large").await.unwrap();
+    let context = Some(RequestContext::default());
+    let key = bytes::Bytes::from("large");
+    let step = TxnOperation { operation: Some(Operation::Get(TxnGet { key: key.clone() })) };
+    let txn = TxnRequest { context, then: vec![step; 30], ..TxnRequest::default() };
+    let watch = WatchRequest { context, start_revision: 1, ..WatchRequest::default() };
+    let frame = PipelineRequest { requests: (0..10).map(|id| get(id, "large")).collect() };
+    let mut unread = Vec::new();
+    // Each load alone asks for more than the limit below.
+    for (method, calls, message) in [
+        ("Txn", 20, txn.encode_to_vec()),
+        ("Get", 500, GetRequest { context, key, mode: 0 }.encode_to_vec()),
+        ("Scan", 500, ScanRequest { context, ..ScanRequest::default() }.encode_to_vec()),
+        ("Watch", 500, watch.encode_to_vec()),
+        ("Pipeline", 50, frame.encode_to_vec()),
+    ] {
+        unread.push(stall(&address, method, calls, &message).await);
     }
-    let after = process.memory();
-    assert!(after < before + (300 << 20), "from {before} to {after} bytes");
-    drop(unread);
+    eventually("another client gets a large reply", async || other.get("large").await.ok()).await;
+    let peak = process.peak_memory();
+    assert!(peak < 450 << 20, "{peak} bytes");
+}
+
+#[test_tiers::tier(ci)]
+#[tokio::test(flavor = "multi_thread")]
+async fn connections_that_have_taken_all_room_are_closed() {
+    let limits = Limits { request_timeout: Duration::from_millis(500), ..Limits::STANDARD };
+    let cluster = Cluster::start_with(1, Kind::Memory, |config| {
+        with_http(server::ServerConfig { limits, ..config })
+    })
+    .await;
+    cluster.client(1).put("large", vec![1; LARGE]).await.unwrap();
+    let address = cluster.server(1).http_address().unwrap();
+    let mut stalled = Vec::new();
+    // In JSON each byte of this value takes six.
+    while stalled.last().is_none_or(|(_, status)| status != b"HTTP/1.1 429") {
+        let open = cluster.server(1).metrics().connections.get();
+        assert!(open < 50, "300 MB of replies are waiting");
+        let mut stream = TcpStream::connect(address).await.unwrap();
+        stream.write_all(b"GET /v1/kv/large HTTP/1.1\r\nHost: test\r\n\r\n").await.unwrap();
+        let mut status = [0; 12];
+        stream.read_exact(&mut status).await.unwrap();
+        stalled.push((stream, status));
+    }
+    assert_eq!(ask(address, "PUT /v1/kv/small", b"v").await.status, 200);
+    eventually("there is room again", async || {
+        (ask(address, "GET /v1/kv/large?raw=true", b"").await.status == 200).then_some(())
+    })
+    .await;
 }

@@ -124,10 +124,11 @@ impl Kv for KvService {
         &self,
         request: Request<WatchRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        let stream = watch::start(&self.0, request.get_ref()).await;
+        let account = self.0.account(request.extensions());
+        let stream = watch::start(&self.0, request.get_ref(), account.patient()).await;
         let stream = stream.map_err(|refusal| self.0.status_of(refusal))?;
         let credential = request.extensions().get::<Credential>().cloned();
-        Ok(Response::new(revocable(stream, credential, Right::Read)))
+        Ok(account.stream(revocable(stream, credential, Right::Read)))
     }
 
     type PipelineStream = BoxStream<PipelineResponse>;
@@ -143,7 +144,9 @@ impl Kv for KvService {
         let credential = request.extensions().get::<Credential>().cloned();
         // The rights of the stream are fixed here, once.
         let right = if let Caller::Client(right) = caller { right } else { Right::Read };
-        let stream = PipelineStream::new(self.0.clone(), caller, request.into_inner());
-        Ok(Response::new(revocable(stream, credential, right)))
+        let account = self.0.account(request.extensions());
+        let stream =
+            PipelineStream::new(self.0.clone(), caller, account.clone(), request.into_inner());
+        Ok(account.stream(revocable(stream, credential, right)))
     }
 }

@@ -31,6 +31,9 @@ const SHARE_FACTOR: usize = 2;
 /// Share of the request's time that the groups get. The rest is for an error that names the group.
 const TIME_SHARE: f32 = 0.9;
 
+/// Memory for the parts and pages of all scans that run at once. Further scans wait.
+pub(super) const MERGING_BYTES_MAX: usize = 128 << 20;
+
 /// A page that is being filled.
 struct Merged {
     found: Vec<(Bytes, Versioned)>,
@@ -58,6 +61,13 @@ pub(super) async fn scan(
     let now = Instant::now();
     let deadline = now + deadline.saturating_duration_since(now).mul_f32(TIME_SHARE);
     let shards = api.shards();
+    // A part has at least one key, whatever its share is.
+    let bytes = shards.groups().count() * limits.value_bytes_max
+        + (SHARE_FACTOR + 1) * limits.scan_bytes_max;
+    let room = api.merging.acquire_many(bytes.min(MERGING_BYTES_MAX) as u32);
+    let room = tokio::time::timeout_at(deadline.into(), room).await;
+    let _room =
+        room.map_err(|_| Refusal::definite(ErrorKind::Busy, "too many scans are running"))?;
     let mut page = Merged::new(page_keys(request, limits), limits.scan_bytes_max);
     loop {
         let parts = read_parts(api, &shards, &range, &page, request.mode(), deadline).await?;

@@ -22,6 +22,7 @@
 
 mod admin;
 mod admission;
+mod answers;
 mod backup;
 mod deadline;
 mod forward;
@@ -35,9 +36,11 @@ mod operation;
 mod operations;
 mod pipeline;
 mod refusal;
+mod reply_body;
 mod revocable;
 mod router;
 mod session;
+mod unread;
 mod watch;
 
 pub use admin::AdminService;
@@ -46,3 +49,4 @@ pub use kv::KvService;
 pub(crate) use large_requests::LargeRequests;
 pub use operations::Operations;
 pub use router::{Api, ApiConfig};
+pub(crate) use unread::Unread;

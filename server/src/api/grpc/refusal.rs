@@ -5,11 +5,14 @@ use proto::client::PipelineCut;
 use proto::kv::{ErrorDetail, ErrorKind, PipelineError};
 use tonic::{Code, Status};
 
+use super::unread::LARGE_BYTES_MAX;
 use crate::driver::NodeError;
 use crate::replica::Rejection;
 use crate::shard::SpansGroups;
 use crate::space::SpaceLimit;
 use crate::types::NodeId;
+
+const UNREAD_BYTES: &str = "unread-bytes";
 
 /// The kind of access. Only a write can have an effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -132,12 +135,19 @@ impl Refusal {
     }
 
     /// The reply was dropped, because too many replies wait for clients to read them.
-    pub(super) fn unread(access: Access) -> Refusal {
-        let message = "too many replies wait for their clients to read them";
+    pub(super) fn unread(access: Access, bytes: usize) -> Refusal {
         Refusal {
+            kind: ErrorKind::Busy,
             indefinite: access == Access::Write,
-            ..Refusal::definite(ErrorKind::Busy, message)
+            message: "too many replies wait for their clients to read them".to_owned(),
+            ..Refusal::over_limit(UNREAD_BYTES, LARGE_BYTES_MAX as u64, bytes as u64)
         }
+    }
+
+    /// The size of the reply that [`Self::unread`] stands for, if the request can be repeated.
+    pub(super) fn needed_room(&self) -> Option<usize> {
+        let excess = self.excess.as_ref().filter(|it| it.limit == UNREAD_BYTES && !self.indefinite);
+        usize::try_from(excess?.asked).ok()
     }
 
     pub(super) fn from_node(access: Access, error: NodeError) -> Refusal {

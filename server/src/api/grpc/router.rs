@@ -8,10 +8,13 @@ use proto::KvRequest;
 use proto::kv::ErrorKind;
 use proto::kv::pipelined_request::Request as AnyRequest;
 use proto::kv::pipelined_response::Response as AnyResponse;
+use proto::status::{CLUSTER_HEADER, DIFFERENT_CLUSTERS};
 use tokio::sync::{Semaphore, watch};
+use tonic::codegen::http;
 use tonic::{Request, Response, Status};
 
 use crate::bug::Bugs;
+use crate::cluster_id::ClusterId;
 use crate::config::{Limits, Mode};
 use crate::driver::{Answered, Leadership, NodeError, NodeHandle};
 use crate::layers::{Layers, NoLayers};
@@ -19,20 +22,22 @@ use crate::leader_finder::LeaderFinder;
 use crate::metrics::{GroupMetrics, Metrics};
 use crate::replica::Rejection;
 use crate::resharding::{Resharding, ShardMapCache};
+use crate::security::ConnectionHandle;
 use crate::shard::Shards;
 use crate::transport::{Directory, PeerConnections};
 use crate::types::{GroupId, NodeId, Role, Term};
 
 use super::admission::Admission;
+use super::answers::{self, size_of_response};
 use super::deadline::deadline;
 use super::forward::Forwarding;
 use super::frozen_keys::FrozenKeys;
 use super::large_requests::{LargeRequests, Ticket};
 use super::merged_scan;
 use super::operation::{self, ReplyContext, ServedBy};
-use super::pipeline::Unread;
-use super::refusal::Refusal;
+use super::refusal::{Access, Refusal};
 use super::session::open_everywhere;
+use super::unread::{Account, Charge, SMALL_BYTES, Unread};
 
 /// The pause between two attempts, in which a new leader may be elected.
 pub(super) const PAUSE: Duration = Duration::from_millis(10);
@@ -79,7 +84,9 @@ pub struct Api {
     pub(super) admission: Admission,
     pub(crate) large_requests: LargeRequests,
     /// Counts the replies that clients have not read yet.
-    pub(super) unread: Unread,
+    pub(crate) unread: Unread,
+    /// One permit for each byte that scans of several groups may hold.
+    pub(super) merging: Arc<Semaphore>,
     pub(super) forwarding: Forwarding,
     pub(super) connections: PeerConnections,
     pub(super) layers: Arc<dyn Layers>,
@@ -144,6 +151,7 @@ impl Api {
             admission: Admission::new(config.limits.concurrent_requests_max),
             large_requests: LargeRequests::new(&config.limits),
             unread: Unread::default(),
+            merging: Arc::new(Semaphore::new(merged_scan::MERGING_BYTES_MAX)),
             watches: Arc::new(Semaphore::new(config.limits.watches_max)),
             config: Arc::new(config),
             node,
@@ -186,22 +194,51 @@ impl Api {
         self.stop_wanted.send_replace(true);
     }
 
+    /// Refuses a call that names another cluster, or for whose reply there would be no room.
+    pub(in crate::api) fn admit_call<B>(&self, call: &http::Request<B>) -> Result<Account, Status> {
+        let named = call.headers().get(CLUSTER_HEADER).and_then(|named| named.to_str().ok());
+        if let Some(named) = named.and_then(ClusterId::parse)
+            && let own = self.connections.founders().cluster_id()
+            && own.is_foreign_to(&named)
+        {
+            let message =
+                format!("{DIFFERENT_CLUSTERS}: this one to {own}, and another to {named}");
+            return Err(self.status_of(Refusal::definite(ErrorKind::InvalidRequest, message)));
+        }
+        let account = self.account(call.extensions());
+        if !account.has_room(Access::Read, 0) {
+            return Err(self.status_of(Refusal::unread(Access::Read, 0)));
+        }
+        Ok(account)
+    }
+
+    /// The unread replies of the connection of a call with these extensions.
+    pub(super) fn account(&self, extensions: &http::Extensions) -> Account {
+        self.unread.account(extensions.get::<ConnectionHandle>().cloned())
+    }
+
     /// Answers a request, on this node or through the leader.
     pub(super) async fn handle<K: KvRequest>(
         &self,
         request: Request<K>,
     ) -> Result<Response<K::Reply>, Status> {
         let deadline = deadline(&request, self.config.limits.request_timeout);
-        let result = self.admit_and_attempt(request.into_inner().into(), deadline).await;
-        let reply = result.and_then(|response| K::reply(response).ok_or_else(wrong_reply));
-        reply.map(Response::new).map_err(|refusal| self.status_of(refusal))
+        let account = self.account(request.extensions());
+        let result = self.admit_and_attempt(request.into_inner().into(), deadline, &account).await;
+        let response = result.and_then(|(response, charge)| {
+            let mut response = Response::new(K::reply(response).ok_or_else(wrong_reply)?);
+            response.extensions_mut().insert(Arc::new(charge));
+            Ok(response)
+        });
+        response.map_err(|refusal| self.status_of(refusal))
     }
 
     async fn admit_and_attempt(
         &self,
         mut request: AnyRequest,
         deadline: Instant,
-    ) -> Result<AnyResponse, Refusal> {
+        account: &Account,
+    ) -> Result<(AnyResponse, Charge), Refusal> {
         let ticket = match self.large_requests.admit(request.encoded_len(), deadline).await {
             Ok(ticket) => ticket,
             Err(overload) => {
@@ -211,7 +248,7 @@ impl Api {
         };
         let _admitted = self.admission.enter()?;
         self.layers.request(&mut request);
-        self.attempt_with(request, deadline, ticket).await
+        self.attempt_with(request, deadline, ticket, account).await
     }
 
     /// A refusal as a gRPC status.
@@ -312,18 +349,21 @@ impl Api {
         group: GroupId,
         answer: Result<Answered, NodeError>,
     ) -> Result<AnyResponse, Refusal> {
-        let access = operation::access(request);
-        let answered = answer.map_err(|error| match (error, operation::served_by(request)) {
-            (
-                NodeError::Rejected(Rejection::NotLeader { leader }),
-                ServedBy::Member | ServedBy::Here,
-            ) => Refusal::without_state(leader),
-            _ => Refusal::from_node(access, error),
-        })?;
+        let answered = answer.map_err(|error| Self::refusal_of(request, error))?;
         let term = self.node.leadership(group).map_or(Term(0), |replica| replica.term);
         let reply_context = ReplyContext { config: &self.config, group, term };
         operation::reply(request, answered, reply_context)
             .inspect_err(|refusal| self.notice_moved_keys(request, group, refusal))
+    }
+
+    fn refusal_of(request: &AnyRequest, error: NodeError) -> Refusal {
+        match (error, operation::served_by(request)) {
+            (
+                NodeError::Rejected(Rejection::NotLeader { leader }),
+                ServedBy::Member | ServedBy::Here,
+            ) => Refusal::without_state(leader),
+            _ => Refusal::from_node(operation::access(request), error),
+        }
     }
 
     fn notice_moved_keys(&self, request: &AnyRequest, group: GroupId, refusal: &Refusal) {
@@ -339,7 +379,7 @@ impl Api {
         request: AnyRequest,
         deadline: Instant,
     ) -> Result<AnyResponse, Refusal> {
-        self.attempt_with(request, deadline, None).await
+        Ok(self.attempt_with(request, deadline, None, &self.unread.account(None)).await?.0)
     }
 
     /// Like [`Self::attempt_until`]. A large request has a ticket.
@@ -348,18 +388,30 @@ impl Api {
         request: AnyRequest,
         deadline: Instant,
         mut ticket: Option<Ticket>,
-    ) -> Result<AnyResponse, Refusal> {
+        account: &Account,
+    ) -> Result<(AnyResponse, Charge), Refusal> {
         operation::check(&request, &self.config.limits)?;
         let budget = RetryBudget::until(Instant::now(), deadline);
+        // A client that is behind with reading waits before its request has an effect.
+        let mut needed = account.is_full().then_some(SMALL_BYTES + 1);
         loop {
+            let mut reserved = None;
+            if let Some(bytes) = needed {
+                ticket.iter_mut().for_each(Ticket::step_aside);
+                reserved = Some(account.reserve(bytes, budget.last_attempt).await?);
+            }
             // Looked up for each attempt, because keys may move to another group.
             let group = operation::group(&request, &self.shards())?;
-            let attempt = self.attempt(&request, group, deadline);
+            let attempt = self.attempt(&request, group, deadline, account, reserved);
             let refusal = match tokio::time::timeout_at(deadline.into(), attempt).await {
                 Ok(Ok(response)) => return Ok(response),
                 Ok(Err(refusal)) => refusal,
                 Err(_) => Refusal::timeout(operation::access(&request)),
             };
+            needed = refusal.needed_room();
+            if needed.is_some() {
+                continue;
+            }
             // A part of a request for all groups must be routed again by the sender, with the new
             // map.
             let is_stale = operation::is_part(&request) && refusal.kind == ErrorKind::WrongGroup;
@@ -379,21 +431,31 @@ impl Api {
         request: &AnyRequest,
         group: GroupId,
         deadline: Instant,
-    ) -> Result<AnyResponse, Refusal> {
-        match self.route(request, group, self.leaders.replica(group)) {
+        account: &Account,
+        reserved: Option<Charge>,
+    ) -> Result<(AnyResponse, Charge), Refusal> {
+        let response = match self.route(request, group, self.leaders.replica(group)) {
             Route::Here => {
                 let ask = operation::ask(request, &self.config)?;
-                self.reply(request, group, self.node.ask(group, ask).await)
+                let counted = answers::ask(&self.node, (group, ask), account, reserved).await;
+                let counted = counted.map_err(|error| Self::refusal_of(request, error))?;
+                let (answered, charge) =
+                    counted.map_err(|bytes| operation::unread(request, bytes))?;
+                return Ok((self.reply(request, group, Ok(answered))?, charge));
             }
             Route::Leader(leader) => {
                 let result = self.forward(request, leader, deadline).await;
-                result
-                    .inspect_err(|refusal| self.learn_from_refusal(request, group, leader, refusal))
+                result.inspect_err(|refusal| {
+                    self.learn_from_refusal(request, group, leader, refusal)
+                })?
             }
-            Route::Everywhere => self.perform_everywhere(request, deadline).await,
-            Route::Frozen => Err(Refusal::wrong_group()),
-            Route::Nowhere { leader } => Err(Refusal::not_leader(leader)),
-        }
+            Route::Everywhere => self.perform_everywhere(request, deadline).await?,
+            Route::Frozen => return Err(Refusal::wrong_group()),
+            Route::Nowhere { leader } => return Err(Refusal::not_leader(leader)),
+        };
+        let size = size_of_response(&response);
+        let charge = account.admit(size, reserved);
+        Ok((response, charge.ok_or_else(|| operation::unread(request, size.1))?))
     }
 
     /// Performs a request that needs all groups.

@@ -3,25 +3,29 @@
 //! A watch reports what the replica on this node applies. A replica that was removed, has no leader,
 //! or whose storage is stuck applies nothing while the group may go on. Its watches end with an
 //! error, so that their clients continue at another node.
+//!
+//! A watch makes a reply only when its connection asks for one and has room for it. Until then the
+//! changes stay in the ring of the watch hub.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_util::future::BoxFuture;
+use futures_util::{StreamExt as _, stream};
+use prost::Message as _;
 use proto::kv::{ErrorKind, ResponseHeader, WatchEvent, WatchRequest, WatchResponse};
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::Status;
+use tokio::sync::OwnedSemaphorePermit;
+use tonic::codegen::BoxStream;
 
 use crate::consensus::Lack;
-use crate::metrics::Metrics;
 use crate::state_machine::ChangeEvent;
 use crate::watch::{Watch, WatchBatch, WatchError};
 
 use crate::types::GroupId;
 
 use super::operation::{key_range, to_wire, whole_range};
-use super::refusal::Refusal;
+use super::refusal::{Access, Refusal};
 use super::router::Api;
+use super::unread::Account;
 
 /// Interval at which a watch without changes reports its revision, so that the client can resume
 /// there.
@@ -30,26 +34,28 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Interval of the checks while the replica has no leader.
 const LEADERLESS_CHECK_INTERVAL: Duration = Duration::from_millis(50);
-/// Replies that may wait for a slow client. Later changes stay in the ring of the watch hub.
-const REPLIES_MAX: usize = 2;
-
-/// The replies of one watch.
-pub(super) type WatchStream = ReceiverStream<Result<WatchResponse, Status>>;
 
 /// One of the watches that there may be.
-struct WatchSlot {
-    metrics: Arc<Metrics>,
+struct OpenWatch {
+    api: Api,
+    group: GroupId,
+    watch: Watch,
+    account: Account,
     _permit: OwnedSemaphorePermit,
 }
 
-impl Drop for WatchSlot {
+impl Drop for OpenWatch {
     fn drop(&mut self) {
-        self.metrics.watchers.decrement();
+        self.api.config.metrics.watchers.decrement();
     }
 }
 
 /// Starts a watch on this node.
-pub(super) async fn start(api: &Api, request: &WatchRequest) -> Result<WatchStream, Refusal> {
+pub(super) async fn start(
+    api: &Api,
+    request: &WatchRequest,
+    account: Account,
+) -> Result<BoxStream<WatchResponse>, Refusal> {
     if request.context.is_none() {
         return Err(Refusal::definite(ErrorKind::InvalidRequest, "the request has no context"));
     }
@@ -63,29 +69,30 @@ pub(super) async fn start(api: &Api, request: &WatchRequest) -> Result<WatchStre
     wait_for_leader(api, group).await?;
     let watch = api.node.watch(group, range, request.start_revision);
     let watch = watch.map_err(|error| refusal(api, group, error))?;
-    let (replies, stream) = mpsc::channel(REPLIES_MAX);
-    let api = api.clone();
+    let first = reply(api, group, WatchBatch { revision: watch.reported(), events: Vec::new() })?;
     api.config.metrics.watchers.increment();
-    let slot = WatchSlot { metrics: Arc::clone(&api.config.metrics), _permit: permit };
-    tokio::spawn(async move {
-        let report = async {
-            let refusal = tokio::select! {
-                () = run(&api, group, watch, &replies, slot) => return,
-                refusal = left_behind(&api, group) => refusal,
-            };
-            // An error means that the client is gone.
-            let _ = replies.send(Err(api.status_of(refusal))).await;
-        };
+    let watch = OpenWatch { api: api.clone(), group, watch, account, _permit: permit };
+    let api = api.clone();
+    let end: BoxFuture<'static, Refusal> = Box::pin(async move {
         tokio::select! {
-            () = report => {}
-            () = replies.closed() => {}
+            refusal = left_behind(&api, group) => refusal,
             () = api.streams_close() => {
-                let stopping = Refusal::definite(ErrorKind::Stopping, "the node is shutting down");
-                let _ = replies.try_send(Err(api.status_of(stopping)));
+                Refusal::definite(ErrorKind::Stopping, "the node is shutting down")
             }
         }
     });
-    Ok(ReceiverStream::new(stream))
+    let later = stream::unfold(Some((watch, end)), |open| async move {
+        let (mut watch, mut end) = open?;
+        let reply = tokio::select! {
+            biased;
+            refusal = &mut end => Err(refusal),
+            reply = watch.next() => reply,
+        };
+        let reply = reply.map_err(|refusal| watch.api.status_of(refusal));
+        let open = reply.is_ok().then_some((watch, end));
+        Some((reply, open))
+    });
+    Ok(Box::pin(stream::iter([Ok(first)]).chain(later)))
 }
 
 /// Returns when the replica on this node does not follow its group any more.
@@ -126,35 +133,33 @@ async fn wait_for_leader(api: &Api, group: GroupId) -> Result<(), Refusal> {
     }
 }
 
-/// Sends replies until the watch or the client ends.
-async fn run(
-    api: &Api,
-    group: GroupId,
-    mut watch: Watch,
-    replies: &mpsc::Sender<Result<WatchResponse, Status>>,
-    _place: WatchSlot,
-) {
-    let mut batch = WatchBatch { revision: watch.reported(), events: Vec::new() };
-    loop {
-        let reply = reply(api, group, batch);
-        let is_last = reply.is_err();
-        let sent = replies.send(reply.map_err(|refusal| api.status_of(refusal))).await;
-        if sent.is_err() || is_last {
-            return;
+impl OpenWatch {
+    /// The next changes, or the revision if there are none for a while.
+    async fn next(&mut self) -> Result<WatchResponse, Refusal> {
+        let OpenWatch { api, group, watch, account, .. } = self;
+        loop {
+            let from = watch.reported() + 1;
+            let batch = match tokio::time::timeout(PROGRESS_INTERVAL, watch.next()).await {
+                Ok(Ok(batch)) => batch,
+                Ok(Err(WatchError::Compacted { first_revision }))
+                    if api.layers.watch_skips_gap() =>
+                {
+                    watch.skip_to(first_revision);
+                    WatchBatch { revision: watch.reported(), events: Vec::new() }
+                }
+                Ok(Err(error)) => return Err(refusal(api, *group, error)),
+                Err(_) => WatchBatch { revision: watch.reported(), events: Vec::new() },
+            };
+            let reply = reply(api, *group, batch)?;
+            let bytes = reply.encoded_len();
+            if account.has_room(Access::Read, bytes) {
+                return Ok(reply);
+            }
+            // The reply would keep values in memory that the ring has given up.
+            drop(reply);
+            watch.skip_to(from);
+            account.room(bytes).await;
         }
-        batch = match tokio::time::timeout(PROGRESS_INTERVAL, watch.next()).await {
-            Ok(Ok(batch)) => batch,
-            Ok(Err(WatchError::Compacted { first_revision })) if api.layers.watch_skips_gap() => {
-                watch.skip_to(first_revision);
-                WatchBatch { revision: watch.reported(), events: Vec::new() }
-            }
-            Ok(Err(error)) => {
-                // An error means that the client is gone.
-                let _ = replies.send(Err(api.status_of(refusal(api, group, error)))).await;
-                return;
-            }
-            Err(_) => WatchBatch { revision: watch.reported(), events: Vec::new() },
-        };
     }
 }
 
@@ -168,8 +173,6 @@ fn refusal(api: &Api, group: GroupId, error: WatchError) -> Refusal {
 }
 
 fn reply(api: &Api, group: GroupId, batch: WatchBatch) -> Result<WatchResponse, Refusal> {
-    use prost::Message as _;
-
     let header = ResponseHeader {
         revision: batch.revision,
         term: api.node.leadership(group).map_or(0, |replica| replica.term.0),

@@ -41,14 +41,17 @@ fn admit<K, A>(gateway: &Gateway<K, A>, request: &Request) -> Result<Caller, Fai
         let message = "this request needs a client certificate".to_owned();
         return Err(Failure::of_kind(ErrorKind::Unauthenticated, message));
     }
-    if gateway.is_local
-        && !config.has_tls
+    let own = || [config.directory.http(config.node), config.directory.client(config.node)];
+    if !config.has_tls
         && !config.guard.has_tokens()
         && !route.is_public()
-        && let Some(host) = foreign_host(headers, config.directory.http(config.node).as_deref())
+        && let Some(host) = foreign_host(headers, own().into_iter().flatten())
     {
         config.metrics.refused(Refused::Permission);
-        let message = format!("`{host}` is no name of this machine; use localhost or an address");
+        let message = format!(
+            "`{host}` is no name of this node\n\
+             hint: use an address, or set http.advertise to that name, or use tokens or TLS"
+        );
         return Err(Failure::of_kind(ErrorKind::PermissionDenied, message));
     }
     let authorization = headers.get(header::AUTHORIZATION).map(HeaderValue::as_bytes);

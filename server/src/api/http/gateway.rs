@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 
 use axum::Router;
 use axum::body::{Body, HttpBody as _};
-use axum::extract::{Extension, State};
+use axum::extract::{ConnectInfo, Extension, Request, State};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
+use axum::middleware::Next;
 use axum::response::{IntoResponse, Json, Response};
 use axum::routing::get;
 use bytes::Bytes;
@@ -19,10 +20,10 @@ use proto::repairs::WithRepairs;
 use serde_json::{Value, json};
 
 use crate::api::NodeDetails;
-use crate::api::grpc::LargeRequests;
+use crate::api::grpc::{Api, LargeRequests, Unread};
 use crate::api::readiness::Readiness;
 use crate::metrics::{Metrics, Operation, classic_text, exposition};
-use crate::security::{Caller, Guard};
+use crate::security::{Caller, ConnectionHandle, Guard};
 use crate::transport::Directory;
 use crate::types::NodeId;
 
@@ -62,30 +63,32 @@ pub struct Gateway<K, A> {
     pub(super) kv: K,
     admin: A,
     pub(super) config: GatewayConfig,
-    pub(super) is_local: bool,
     large_requests: Option<LargeRequests>,
+    unread: Unread,
 }
 
 impl<K: Kv, A: Admin> Gateway<K, A> {
     /// A gateway to these services.
     pub fn new(kv: K, admin: A, config: GatewayConfig) -> Gateway<K, A> {
-        Gateway { kv, admin, config, is_local: false, large_requests: None }
+        Gateway { kv, admin, config, large_requests: None, unread: Unread::default() }
     }
 
-    /// Sets whether the gateway listens on loopback. If it does, and has neither tokens nor TLS, it
-    /// refuses requests for the names of web sites.
-    pub fn on_loopback(self, is_local: bool) -> Gateway<K, A> {
-        Gateway { is_local, ..self }
+    /// Has no effect.
+    #[doc(hidden)]
+    pub fn on_loopback(self, _is_local: bool) -> Gateway<K, A> {
+        self
     }
 
-    /// Discards large bodies if there is no room for them.
-    pub(crate) fn admitting(self, large_requests: LargeRequests) -> Gateway<K, A> {
-        Gateway { large_requests: Some(large_requests), ..self }
+    /// Shares the limits of `api` for large bodies and unread replies.
+    pub(crate) fn admitting(self, api: &Api) -> Gateway<K, A> {
+        let (large_requests, unread) = (Some(api.large_requests.clone()), api.unread.clone());
+        Gateway { large_requests, unread, ..self }
     }
 
     /// The routes.
     pub fn into_router(self) -> Router {
         let key = get(kv::get::<K, A>).put(kv::put::<K, A>).delete(kv::delete::<K, A>);
+        let unread = axum::middleware::from_fn_with_state(self.unread.clone(), count_reply);
         let gateway = Arc::new(self);
         let access =
             axum::middleware::from_fn_with_state(Arc::clone(&gateway), access::check::<K, A>);
@@ -97,6 +100,7 @@ impl<K: Kv, A: Admin> Gateway<K, A> {
             .route("/healthz", get(async || "ok\n"))
             .route("/readyz", get(ready::<K, A>))
             .route("/metrics", get(metrics::<K, A>))
+            .route_layer(unread)
             .route_layer(access)
             .fallback(async || {
                 Failure::of_http(StatusCode::NOT_FOUND, "NO_SUCH_PATH", "no such path")
@@ -206,6 +210,20 @@ impl<K: Kv, A: Admin> Gateway<K, A> {
             }
         };
         axum::body::to_bytes(body, limit).await.map_err(|_| Failure::body_too_large(limit))
+    }
+}
+
+/// Middleware of all routes. Counts a reply until it is sent, or drops it if there is no room.
+async fn count_reply(State(unread): State<Unread>, request: Request, next: Next) -> Response {
+    let connection = request.extensions().get::<ConnectInfo<ConnectionHandle>>();
+    let account = unread.account(connection.map(|it| it.0.clone()));
+    let is_write = !request.method().is_safe();
+    let (head, body) = next.run(request).await.into_parts();
+    // The handlers make their bodies in one piece, so this neither waits nor fails.
+    let body = axum::body::to_bytes(body, usize::MAX).await.unwrap_or_default();
+    match account.send_if_room(is_write, body) {
+        Ok(body) => Response::from_parts(head, body.into()),
+        Err(status) => Failure::from_status(&status).into_response(),
     }
 }
 

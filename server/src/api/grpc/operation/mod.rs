@@ -135,6 +135,16 @@ pub(super) fn access(request: &Request) -> Access {
     on_any!(request, operation => of(operation))
 }
 
+/// The error of a request whose answer of this size was dropped. It is definite if the request has
+/// changed nothing, as a transaction that only reads. A session would remember even that one.
+pub(super) fn unread(request: &Request, bytes: usize) -> Refusal {
+    use proto::kv::txn_operation::Operation::Get;
+    let only_reads = matches!(request, Request::Txn(txn)
+        if txn.context.is_some_and(|context| context.session == 0)
+            && txn.then.iter().chain(&txn.otherwise).all(|it| matches!(it.operation, Some(Get(_)))));
+    Refusal::unread(if only_reads { Access::Read } else { access(request) }, bytes)
+}
+
 /// The label of a request in the metrics.
 pub(super) fn label(request: &Request) -> Label {
     match request {

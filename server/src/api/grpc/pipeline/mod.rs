@@ -16,8 +16,7 @@
 //!   Further requests of a frame wait, and no other frame is read meanwhile;
 //! - frames are still read while a large request waits for its turn (`large_requests`), because
 //!   the time that a request spends in the buffers of the connection cannot be seen;
-//! - the size of replies that clients have not read is limited, per stream and in total
-//!   (`replies`);
+//! - the size of replies that clients have not read is limited (`unread`);
 //! - a request frees its slot when it is answered or times out, even if the client reads nothing;
 //! - the requests of a stream reach the core thread in their order;
 //! - a request is answered before its client's timeout: a periodic sweep times out late requests.
@@ -27,5 +26,4 @@ mod replies;
 mod stream;
 mod work;
 
-pub(super) use replies::Unread;
 pub(super) use stream::PipelineStream;

@@ -14,16 +14,14 @@ use tonic::{Status, Streaming};
 
 use crate::security::Caller;
 
-use super::super::refusal::{Access, Refusal};
 use super::super::router::{Api, PAUSE};
+use super::super::unread::Account;
 use super::work::Work;
 
 /// Frames that are read before replies are sent again.
 const FRAMES_AT_ONCE: usize = 16;
 /// Time without a poll after which the second task checks the stream.
 const UNPOLLED_INTERVAL: Duration = Duration::from_millis(100);
-/// Time after which a stream is closed if its client reads no replies.
-const UNREAD_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// The replies to one client's pipeline. Polling it reads requests, performs them and sends
 /// replies. It is not polled while the client reads nothing; then [`check_unpolled`] times out late
@@ -45,8 +43,7 @@ struct Shared {
 }
 
 struct State {
-    /// None if the client read no replies for too long.
-    work: Option<Work>,
+    work: Work,
     polled: Instant,
     /// Did the second task stop checking the stream, because it had no work?
     is_unchecked: bool,
@@ -56,12 +53,13 @@ impl PipelineStream {
     pub(in super::super) fn new(
         api: Api,
         caller: Caller,
+        account: Account,
         requests: Streaming<PipelineRequest>,
     ) -> Self {
         let mut sweep = tokio::time::interval(PAUSE);
         sweep.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let closes = api.clone();
-        let work = Some(Work::new(api, caller));
+        let work = Work::new(api, caller, account);
         let state = Mutex::new(State { work, polled: Instant::now(), is_unchecked: false });
         let shared = Arc::new(Shared { state, has_work: Arc::default() });
         tokio::spawn(check_unpolled(Arc::downgrade(&shared), Arc::clone(&shared.has_work)));
@@ -107,10 +105,7 @@ impl Stream for PipelineStream {
         let this = self.get_mut();
         let state = &mut *this.shared.lock();
         state.polled = Instant::now();
-        let Some(work) = &mut state.work else {
-            let unread = Refusal::unread(Access::Write).into_status(None);
-            return Poll::Ready(Some(Err(unread)));
-        };
+        let work = &mut state.work;
         if !this.is_closing && this.closing.as_mut().poll(cx).is_ready() {
             this.is_closing = true;
         }
@@ -130,7 +125,7 @@ impl Stream for PipelineStream {
         }
         let frame = work.next_frame();
         let is_under_way = work.is_under_way();
-        if state.is_unchecked && (is_under_way || work.has_replies()) {
+        if state.is_unchecked && is_under_way {
             state.is_unchecked = false;
             this.shared.has_work.notify_one();
         }
@@ -154,17 +149,11 @@ impl State {
     /// work.
     fn check(&mut self, now: Instant) -> bool {
         let unpolled = now.saturating_duration_since(self.polled);
-        let Some(work) = &mut self.work else { return true };
         if unpolled >= UNPOLLED_INTERVAL {
-            work.take_answers(None);
-            work.expire_late(now);
-            if unpolled >= UNREAD_TIME_MAX && work.has_replies() {
-                tracing::debug!("a client does not read its replies; closing its stream");
-                self.work = None;
-                return true;
-            }
+            self.work.take_answers(None);
+            self.work.expire_late(now);
         }
-        self.is_unchecked = !work.is_under_way() && !work.has_replies();
+        self.is_unchecked = !self.work.is_under_way();
         self.is_unchecked
     }
 }

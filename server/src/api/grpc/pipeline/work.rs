@@ -25,6 +25,7 @@ use super::super::large_requests::{Overload, Ticket};
 use super::super::operation;
 use super::super::refusal::{Access, Refusal};
 use super::super::router::{Api, RetryBudget, Route};
+use super::super::unread::{Account, Charge};
 use super::flight::{Flight, FlightState, Flights};
 use super::replies::{Arrival, Arrived, Replies};
 
@@ -64,19 +65,18 @@ impl Waiting {
 
 struct Outgoing {
     response: PipelinedResponse,
-    /// The size that was counted when the answer arrived.
-    bytes: usize,
+    charge: Charge,
 }
 
 impl Work {
-    pub(super) fn new(api: Api, caller: Caller) -> Work {
+    pub(super) fn new(api: Api, caller: Caller, account: Account) -> Work {
         Work {
             caller,
             waiting: VecDeque::new(),
             overloads: Vec::new(),
             flights: Flights::default(),
             admitted: api.admission.counter(),
-            replies: Arc::new(Replies::new(api.unread.clone())),
+            replies: Arc::new(Replies::new(account)),
             outgoing: VecDeque::new(),
             outgoing_bytes: 0,
             api,
@@ -86,11 +86,6 @@ impl Work {
     /// Are any requests pending?
     pub(super) fn is_under_way(&self) -> bool {
         !self.flights.is_empty() || !self.waiting.is_empty() || !self.overloads.is_empty()
-    }
-
-    /// Are there unsent replies?
-    pub(super) fn has_replies(&self) -> bool {
-        !self.outgoing.is_empty()
     }
 
     /// May more requests be read?
@@ -115,24 +110,20 @@ impl Work {
 
     fn take_round(&mut self, arrived: Vec<Arrival>) {
         let now = Instant::now();
-        let mut unwanted = 0;
-        for Arrival { tag, arrived, bytes } in arrived {
+        for Arrival { tag, arrived, charge } in arrived {
             // A request that is missing here has timed out already.
-            let Some(flight) = self.flights.get_mut(tag) else {
-                unwanted += bytes;
-                continue;
-            };
+            let Some(flight) = self.flights.get_mut(tag) else { continue };
             let request = &flight.request;
             let result = match (arrived, flight.state) {
                 (Arrived::Here(answer), _) => self.api.reply(request, flight.group, answer),
                 (Arrived::Everywhere(result), _) => result,
-                (Arrived::NoRoom { access: Access::Read, bytes }, _) => {
-                    flight.state = FlightState::Unread { bytes };
-                    continue;
-                }
-                (Arrived::NoRoom { access: Access::Write, .. }, _) => {
-                    Err(Refusal::unread(Access::Write))
-                }
+                (Arrived::NoRoom { bytes }, _) => match operation::unread(request, bytes) {
+                    refusal if refusal.indefinite => Err(refusal),
+                    _ => {
+                        flight.state = FlightState::Unread { bytes };
+                        continue;
+                    }
+                },
                 (Arrived::Leader(Ok(Response::Error(error))), _) => {
                     Err(Refusal::from_leader(error))
                 }
@@ -152,14 +143,18 @@ impl Work {
             if let (Err(refusal), FlightState::Leader(leader)) = (&result, flight.state) {
                 self.api.learn_from_refusal(&flight.request, flight.group, leader, refusal);
             }
-            self.settle(tag, result, bytes, now);
+            self.settle(tag, result, charge, now);
         }
-        self.replies.release(unwanted);
     }
 
-    /// Sends the reply, or parks the request for a retry. `bytes` is the counted size of the
-    /// answer.
-    fn settle(&mut self, tag: u64, result: Result<Response, Refusal>, bytes: usize, now: Instant) {
+    /// Sends the reply, or parks the request for a retry.
+    fn settle(
+        &mut self,
+        tag: u64,
+        result: Result<Response, Refusal>,
+        charge: Option<Charge>,
+        now: Instant,
+    ) {
         let Some(flight) = self.flights.get_mut(tag) else { return };
         if let Err(refusal) = &result {
             let served_by = operation::served_by(&flight.request);
@@ -168,22 +163,23 @@ impl Work {
                 if let Some(ticket) = &mut flight.ticket {
                     ticket.step_aside();
                 }
-                self.replies.release(bytes);
                 return;
             }
         }
-        if let Some(flight) = self.flights.remove(tag) {
-            self.finish(&flight, result, bytes, now);
-        }
+        self.finish(tag, result, charge, now);
     }
 
     fn finish(
         &mut self,
-        flight: &Flight,
+        tag: u64,
         result: Result<Response, Refusal>,
-        bytes: usize,
+        charge: Option<Charge>,
         now: Instant,
     ) {
+        let Some(flight) = self.flights.remove(tag) else { return };
+        if charge.is_none() {
+            self.replies.release(tag);
+        }
         self.admitted.leave(1);
         let label = operation::label(&flight.request);
         let metrics = self.api.metrics_of(flight.group);
@@ -191,10 +187,10 @@ impl Work {
         if result.is_err() {
             metrics.failure(label);
         }
-        self.respond(flight.id, result, bytes);
+        self.respond(flight.id, result, charge);
     }
 
-    fn respond(&mut self, id: u64, result: Result<Response, Refusal>, bytes: usize) {
+    fn respond(&mut self, id: u64, result: Result<Response, Refusal>, charge: Option<Charge>) {
         let response = result.unwrap_or_else(|refusal| {
             if let Some(excess) = &refusal.excess {
                 self.api.config.metrics.limit_hit(&excess.limit);
@@ -203,8 +199,9 @@ impl Work {
             Response::Error(refusal.into_error(address.as_ref()))
         });
         let response = PipelinedResponse { id, response: Some(response) };
-        self.outgoing.push_back(Outgoing { response, bytes });
-        self.outgoing_bytes += bytes;
+        let charge = charge.unwrap_or_else(|| self.replies.account.charge(response.encoded_len()));
+        self.outgoing_bytes += charge.bytes;
+        self.outgoing.push_back(Outgoing { response, charge });
     }
 
     /// Adds the requests of a frame, and starts as many as there is room for.
@@ -258,7 +255,7 @@ impl Work {
                         ticket,
                     }));
                 }
-                Err(refusal) => self.respond(id, Err(refusal), 0),
+                Err(refusal) => self.respond(id, Err(refusal), None),
             }
         }
         self.launch(&tags, now);
@@ -347,7 +344,7 @@ impl Work {
             self.api.node.submit(batch, &sink);
         }
         for (tag, refusal) in refused {
-            self.settle(tag, Err(refusal), 0, now);
+            self.settle(tag, Err(refusal), None, now);
         }
     }
 
@@ -355,18 +352,18 @@ impl Work {
     pub(super) fn expire_late(&mut self, now: Instant) {
         let due = self.overloads.extract_if(.., |(_, overload)| overload.answer_at <= now);
         for (id, overload) in due.collect::<Vec<_>>() {
-            self.respond(id, Err(overload.refusal), 0);
+            self.respond(id, Err(overload.refusal), None);
         }
         for tag in self.flights.late(now) {
-            let Some(flight) = self.flights.remove(tag) else { continue };
+            let Some(flight) = self.flights.get_mut(tag) else { continue };
             let refusal = match flight.state {
                 FlightState::Parked => Refusal::not_leader(None),
-                FlightState::Unread { .. } => Refusal::unread(Access::Read),
+                FlightState::Unread { bytes } => Refusal::unread(Access::Read, bytes),
                 FlightState::Here | FlightState::Leader(_) | FlightState::Everywhere => {
                     Refusal::timeout(operation::access(&flight.request))
                 }
             };
-            self.finish(&flight, Err(refusal), 0, now);
+            self.finish(tag, Err(refusal), None, now);
         }
         if self.waiting.iter().any(|it| it.deadline <= now) {
             let waiting = std::mem::take(&mut self.waiting).into_iter();
@@ -374,7 +371,7 @@ impl Work {
             self.waiting = waiting.into();
             for late in late {
                 // The request was not started, so it had no effect.
-                self.respond(late.request.id, Err(Refusal::timeout(Access::Read)), 0);
+                self.respond(late.request.id, Err(Refusal::timeout(Access::Read)), None);
             }
         }
     }
@@ -382,9 +379,9 @@ impl Work {
     /// Retries parked requests, and repeats reads whose answers had no room.
     pub(super) fn try_again(&mut self, now: Instant) {
         let (mut parked, unread) = self.flights.parked_and_unread();
-        if !unread.is_empty() {
-            parked.extend(self.replies.with_room(unread));
-        }
+        let unread =
+            unread.into_iter().take_while(|(tag, bytes)| self.replies.reserve(*tag, *bytes));
+        parked.extend(unread.map(|(tag, _)| tag));
         let parked = self.route_again(parked, now);
         self.launch(&parked, now);
     }
@@ -404,9 +401,7 @@ impl Work {
                     true
                 }
                 Err(refusal) => {
-                    if let Some(flight) = self.flights.remove(tag) {
-                        self.finish(&flight, Err(refusal), 0, now);
-                    }
+                    self.finish(tag, Err(refusal), None, now);
                     false
                 }
             }
@@ -417,16 +412,14 @@ impl Work {
     /// The next frame of replies.
     pub(super) fn next_frame(&mut self) -> Option<PipelineResponse> {
         let mut responses = Vec::with_capacity(self.outgoing.len());
-        let (mut bytes, mut counted) = (0, 0);
+        let mut bytes = 0;
         while bytes < FRAME_BYTES
             && let Some(outgoing) = self.outgoing.pop_front()
         {
             bytes += outgoing.response.encoded_len();
-            counted += outgoing.bytes;
+            self.outgoing_bytes -= outgoing.charge.bytes;
             responses.push(outgoing.response);
         }
-        self.outgoing_bytes -= counted;
-        self.replies.release(counted);
         (!responses.is_empty()).then_some(PipelineResponse { responses })
     }
 }
