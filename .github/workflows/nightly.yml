@@ -37,6 +37,8 @@ env:
   NEW_BASELINE: ${{ inputs.new-baseline && 'yes' || '' }}
   BUG: ${{ inputs.bug }}
   SMALL: ${{ vars.NIGHTLY_SMALL == 'true' && 'yes' || '' }}
+  # Artifacts get copies of the runner's files, packet captures or nodes' data only if this variable names them.
+  INCLUDE: ${{ vars.NIGHTLY_INCLUDE }}
   # The Pages of a private repository are public on most plans, so they need the variable NIGHTLY_PUBLISH.
   PUBLISH: ${{ vars.NIGHTLY_SMALL != 'true' && (github.event.repository.visibility == 'public' || vars.NIGHTLY_PUBLISH == 'true') && 'yes' || '' }}
   RESULTS_KEY: results-${{ github.run_id }}-${{ github.run_attempt }}
@@ -179,12 +181,17 @@ jobs:
           ATTEMPT: ${{ github.run_attempt }}
           LAST_GOOD: ${{ hashFiles('program/last-good/harness') != '' && format('{0}/program/last-good/harness', github.workspace) || '' }}
 
-      - name: Upload the runs of a failed sealed-check
+      - name: Export the runs of a failed sealed-check
+        id: sealed-check
         if: failure() && hashFiles('results/sealed-check/**') != ''
+        run: '"$HARNESS" export results/sealed-check --out sealed-check ${INCLUDE:+"--include=$INCLUDE"}'
+
+      - name: Upload these runs
+        if: failure() && steps.sealed-check.outcome == 'success'
         uses: actions/upload-artifact@v7
         with:
           name: sealed-check-${{ github.run_attempt }}
-          path: results/sealed-check
+          path: sealed-check
           retention-days: ${{ env.SMALL != '' && 3 || 14 }}
 
       - name: Upload the shard

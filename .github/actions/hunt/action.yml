@@ -24,8 +24,8 @@ inputs:
     description: Tells several searches of one repository apart, in caches and artifacts
     default: hunt
   keep-files:
-    description: Whether to upload the programs and files that failed runs have read; by default only in a private repository
-    default: ${{ github.event.repository.private }}
+    description: Whether to upload the programs and files that failed runs have read, which an exact replay needs; they may hold secrets
+    default: "false"
   history-branch:
     description: A branch that keeps the records of this search in place of a cache; the job must be allowed to write contents
     default: ""
@@ -76,6 +76,7 @@ runs:
         restore-keys: breakwater-results-${{ inputs.name }}.
 
     - name: Search
+      id: search
       shell: bash
       run: '"$GITHUB_ACTION_PATH/run" hunt'
       env:
@@ -97,7 +98,7 @@ runs:
         HISTORY_TOKEN: ${{ github.token }}
 
     - name: Save the searches in the cache
-      if: always() && inputs.history-branch == '' && hashFiles('breakwater-results/hunt/*/hunt.json') != ''
+      if: always() && inputs.history-branch == '' && steps.search.outputs.exported == 'true' && hashFiles('breakwater-results/hunt/*/hunt.json') != ''
       uses: actions/cache/save@v5
       with:
         path: breakwater-results

@@ -30,7 +30,7 @@ pub(super) const COMMANDS: &[CommandGroup] = &[
     },
     CommandGroup {
         heading: "Manage results",
-        names: &["serve", "compare", "report", "merge", "site", "prune"],
+        names: &["serve", "compare", "report", "merge", "site", "export", "prune"],
     },
     CommandGroup { heading: "Check histories", names: &["check", "watch", "convert", "verify"] },
     CommandGroup { heading: "Other commands", names: &["known-anomalies", "completions"] },

@@ -9,9 +9,9 @@ use crate::explain::shrink::ShrinkSpec;
 use crate::explain::why::WhySpec;
 use crate::run::RunSpec;
 use crate::subcommands::{
-    accept, bench, compare, confirm, crash_points, debug, describe, doctor, exec, hunt, init, list,
-    manual, merge, partial, prune, published_findings, replay, report, run, sealed_check, serve,
-    shrink, site, suite, trace, why,
+    accept, bench, compare, confirm, crash_points, debug, describe, doctor, exec, export, hunt,
+    init, list, manual, merge, partial, prune, published_findings, replay, report, run,
+    sealed_check, serve, shrink, site, suite, trace, why,
 };
 use crate::suites::night::SuiteSpec;
 use crate::usage::bad_usage;
@@ -115,6 +115,13 @@ pub(super) enum Subcommand {
     Merge(merge::MergeArgs),
     /// Export the results of suites and searches as a static web site of limited size
     Site(site::SiteArgs),
+    /// Copy the results that are safe to share
+    ///
+    /// Copies reports, histories, scenarios and printed logs.
+    /// Packet captures, system calls, the nodes' data and copies of this machine's files may contain
+    /// secrets, and are copied only with --include. Your own files among the results are never copied.
+    /// `merge`, `site` and `replay` work on the copy.
+    Export(export::ExportArgs),
     /// Remove old results of suites and searches
     Prune(prune::PruneArgs),
     /// Repeat a simulated run up to a time or a function, and open gdb there
@@ -169,6 +176,7 @@ impl Subcommand {
 
             Subcommand::Merge(args) => merge::run(&args),
             Subcommand::Site(args) => site::run(&args),
+            Subcommand::Export(args) => export::run(&args),
             Subcommand::Prune(args) => prune::run(&args),
             Subcommand::Serve(args) => serve::run(args),
             Subcommand::Report(args) => report::run(&args).map_err(bad_usage),

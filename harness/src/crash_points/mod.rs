@@ -41,6 +41,7 @@ use crate::outcome::{RunOutcome, RunPurpose};
 use crate::run::RunSpec;
 use crate::run::prepare::subject::Subject;
 use crate::run::process::relative_paths;
+use crate::run::records::own_files;
 use crate::run::sealed_world::{self, Observation};
 use crate::scenario::{Step, StepSeed};
 use crate::scheduling::{ControlGroup, Driver, FinishedRun, RequiredFaults, RunPlan, read_outcome};
@@ -119,13 +120,18 @@ struct Search {
     folder: PathBuf,
 }
 
+/// The name of the folder of the run with a crash at this moment.
+fn slot(moment: &Trigger) -> String {
+    match moment.to_string().split_once(", ") {
+        Some((_, event)) if moment.number != NEVER => event.replace(',', "").replace(' ', "-"),
+        _ => "without".to_owned(),
+    }
+}
+
 impl Search {
     /// Writes the scenario with a crash at this moment, in a folder such as `after-answer-17-of-n2`.
     fn job(&self, moment: &Trigger, observe: Option<Observation>) -> io::Result<Job> {
-        let slot = match moment.to_string().split_once(", ") {
-            Some((_, event)) if moment.number != NEVER => event.replace(',', "").replace(' ', "-"),
-            _ => "without".to_owned(),
-        };
+        let slot = slot(moment);
         let mut spec = self.spec.clone().step(Step {
             at: START,
             length: self.length,
@@ -248,6 +254,8 @@ pub(crate) fn crash_points(runs: &ChildRuns, args: &CrashPointsSpec) -> anyhow::
     }
     let folder = std::path::absolute(&args.run)?.join("crash-points");
     let _lock = FolderLock::create(&folder)?;
+    own_files::adopt_campaign(&folder)?;
+    own_files::create(&folder, &[])?;
     // The description may have moved since the run.
     let adapter = rerun::unchanged(&args.run)?.adapter.clone();
     let subject =
@@ -269,7 +277,7 @@ pub(crate) fn crash_points(runs: &ChildRuns, args: &CrashPointsSpec) -> anyhow::
     untested.waived.extend(args.waivers.waive.iter().cloned());
     let can_run = untested.check_run(&Machine::probe(Some(&folder))?, &spec, &subject.description);
     // The crash point is the trigger of a finding, so the driver gets no experiments.
-    let mut driver = Driver::new(runs, &folder, campaign, |_| {});
+    let mut driver = Driver::new(runs, &folder, campaign, |_| {})?;
     driver.jobs = jobs;
     let length = (spec.time_limit / 4).min(LENGTH_MAX);
     let end = spec.time_limit - length * 3 / 2;
@@ -278,6 +286,7 @@ pub(crate) fn crash_points(runs: &ChildRuns, args: &CrashPointsSpec) -> anyhow::
         if can_run { search.moments(runs, args, &accepted, &mut driver)? } else { Vec::new() };
     let mut source = Moments::new(&search, &moments, began + args.budget, args.findings);
 
+    driver.check_abandoned_runs(&mut source)?;
     driver.run(&mut source, JobLimits { jobs, ..JobLimits::ONE_AT_A_TIME })?;
     let evaluation = driver.evaluation();
     if evaluation.counts.valid > 0 && evaluation.failing_findings().next().is_none() {
@@ -291,5 +300,10 @@ pub(crate) fn crash_points(runs: &ChildRuns, args: &CrashPointsSpec) -> anyhow::
         }])?;
     }
     driver.explain(&mut source, Duration::ZERO, Duration::ZERO)?;
-    source.publish(driver.finish(), !runs.is_stopped(), began.elapsed())
+    let crashed = source.publish(driver.finish(), !runs.is_stopped(), began.elapsed())?;
+    // This command has no stored journal, so its runs count as abandoned until it has finished.
+    if !runs.is_stopped() {
+        Driver::dismiss_all_runs(&search.folder)?;
+    }
+    Ok(crashed)
 }

@@ -1,5 +1,6 @@
 //! The crash points of a run as a [`RunSource`]. Each crash point counts as a case of its own.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::time::{Duration, Instant};
 
@@ -10,13 +11,14 @@ use quick_junit::Report;
 use report::{disk_losses, files, recorded_run, words};
 use sealed::triggers::Trigger;
 
-use super::{Crashed, Search};
+use super::{Crashed, Search, slot};
 use crate::evaluation::{Campaign, CampaignFacts, Evaluation, RunCounts, RunStatus};
 use crate::executor::folder::{INDEX, JUNIT};
 use crate::executor::jobs::EndedJob;
 use crate::outcome::RunPurpose;
 use crate::render::page::page;
 use crate::run::process::command_line::{quoted, with_arguments};
+use crate::run::records::own_files::claim;
 use crate::scheduling::{FollowUps, PlannedRun, RequiredFaults, RunFeedback, RunSource};
 
 /// The crash points that a search tries, and its progress.
@@ -24,8 +26,8 @@ pub(super) struct Moments<'a> {
     search: &'a Search,
     all: &'a [Trigger],
     waiting: std::slice::Iter<'a, Trigger>,
-    /// Number of crash points whose runs have ended.
-    tried: u64,
+    /// The folders of the crash points whose runs have ended, also under an interrupted command.
+    tried: BTreeSet<String>,
     deadline: Instant,
     /// The duration of the longest run so far, as an estimate for the next run.
     longest: Duration,
@@ -45,7 +47,8 @@ impl RunSource for Moments<'_> {
         {
             return Vec::new();
         }
-        let job = self.waiting.next().map(|moment| self.search.job(moment, None));
+        let moment = self.waiting.find(|moment| !self.tried.contains(&slot(moment)));
+        let job = moment.map(|moment| self.search.job(moment, None));
         let Some(job) = job.and_then(|job| job.map_err(|error| self.error = Some(error)).ok())
         else {
             return Vec::new();
@@ -60,11 +63,11 @@ impl RunSource for Moments<'_> {
         let RunFeedback { outcome, status, .. } = feedback;
         let Some(name) = outcome.case() else { return Ok(false) };
         let evidence = &outcome.evidence;
-        self.tried += 1;
+        self.tried.insert(ended.job.slot.clone());
         self.longest = self.longest.max(ended.run.took);
         let is_accepted = *status != RunStatus::Failed && !evidence.failures.is_empty();
         let remark = if is_accepted { ", accepted" } else { "" };
-        output::note(&format!("{}: {name}: {evidence}{remark}", self.tried));
+        output::note(&format!("{}: {name}: {evidence}{remark}", self.tried.len()));
         if *status == RunStatus::Failed {
             let faults = Vec::from_iter(
                 ended.run.folder.iter().flat_map(|run| recorded_run::faults(run)).flatten(),
@@ -83,7 +86,7 @@ impl RunSource for Moments<'_> {
         Ok(!is_accepted)
     }
 
-    // `crash-points` cannot be continued, so it has no state to save.
+    // The failed runs are all that a later command needs, so there is no state to save.
     fn is_save_due(&self) -> bool {
         false
     }
@@ -105,7 +108,7 @@ impl<'a> Moments<'a> {
             search,
             all,
             waiting: all.iter(),
-            tried: 0,
+            tried: BTreeSet::new(),
             deadline,
             longest: Duration::ZERO,
             failed: Vec::new(),
@@ -139,12 +142,15 @@ impl<'a> Moments<'a> {
             "crash points",
             html! { p { (totals) } },
         );
-        files::write_atomically(&folder.join(INDEX), page(&title, top, "Breakwater").as_bytes())?;
+        files::write_atomically(
+            &claim(folder.join(INDEX))?,
+            page(&title, top, "Breakwater").as_bytes(),
+        )?;
 
         let mut report = Report::new("crash-points");
         report.add_test_suite(evaluation.search_tests(self.search.fault, campaign.seconds));
         files::write_atomically(
-            &folder.join(JUNIT),
+            &claim(folder.join(JUNIT))?,
             ::report::junit::serialize(report)?.as_bytes(),
         )?;
 

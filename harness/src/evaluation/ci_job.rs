@@ -5,6 +5,8 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::{Evaluation, ItemKind};
+use crate::grouping::Finding;
+use crate::run::prepare::subject::DEFAULT_SYSTEM;
 use crate::run::process::command_line;
 
 /// The environment variable with a shell command that downloads the job's program and results.
@@ -49,11 +51,29 @@ impl CiJob {
 }
 
 impl Evaluation {
+    /// Says what another machine needs to replay the failures of a user's system exactly. `None` if there
+    /// is no such failure.
+    pub(crate) fn needs_of_replay(&self) -> Option<&'static str> {
+        let is_of_user =
+            |it: &&Finding| !["", DEFAULT_SYSTEM].contains(&it.profile.system.as_str());
+        let is_simulated =
+            self.failing_findings().filter(is_of_user).map(|it| it.smallest.run.is_sealed);
+        Some(if is_simulated.max()? {
+            "An exact replay on another machine needs this build of Breakwater, the adapter file, and the \
+             programs and files that the simulated run has read. Exports leave those files out, because they \
+             may hold secrets. Install the same build of your system there, or request the files with \
+             `export --include machine-files` (`keep-files: true` in the GitHub action)."
+        } else {
+            "An exact replay needs a simulated run, and these failures are from real runs. To try their \
+             faults again on another machine, you need the adapter file and the same build of your system."
+        })
+    }
+
     /// Two commands for a fresh clone: one fetches the job's artifacts, and one repeats the first failure.
     /// `None` if there is no failure with a command, or the job has not said how to fetch its artifacts.
     pub(crate) fn fetch_and_repeat(&self) -> Option<[String; 2]> {
         let item = self.failing_items().find(|item| item.command.is_some())?;
-        // Only `replay` uses the libraries that a simulated run has kept, and so repeats it exactly.
+        // `replay` compares the histories, and uses the run's kept files if the job has uploaded them.
         let replay = || {
             let (ItemKind::Finding(number) | ItemKind::Suspect(number)) = item.kind else {
                 return None;

@@ -1,13 +1,13 @@
 //! The types through which `prune` and `site` work on the stored campaigns of suites and searches.
 
 use std::num::NonZeroUsize;
-use std::path::Path;
 
 use clap::Args;
 use platform::output;
 use report::exit_code::Exit;
 
 use super::folder::{CampaignFolder, CreationOrder, FolderLock};
+use crate::run::records::own_files;
 
 /// The results that are kept.
 #[derive(Debug, Args)]
@@ -33,17 +33,14 @@ pub(crate) struct Pruned {
 }
 
 impl Pruned {
-    /// Removes a campaign with [`CampaignFolder::remove`] and counts it. Returns false, and removes
+    /// Removes the files that Breakwater wrote for a campaign, and counts it. Returns false, and removes
     /// nothing, if another process has locked the campaign's folder.
-    pub(crate) fn remove(
-        &mut self,
-        campaign: &CampaignFolder,
-        is_own: impl Fn(&Path) -> bool,
-    ) -> anyhow::Result<bool> {
+    pub(crate) fn remove(&mut self, campaign: &CampaignFolder) -> anyhow::Result<bool> {
         let Ok(_lock) = FolderLock::take(&campaign.path) else { return Ok(false) };
-        if !campaign.remove(is_own)? {
+        own_files::remove(&campaign.path, &own_files::of_campaign(&campaign.path))?;
+        if campaign.path.exists() {
             output::note(&format!(
-                "{} was not removed, because it contains your own files",
+                "{} stays, because it has files that Breakwater did not write",
                 campaign.path.display()
             ));
         }

@@ -15,10 +15,11 @@ use report::files;
 use serde::{Deserialize, Serialize};
 
 use super::child_runs::{ChildRuns, WaitEnd, pass_on};
-use super::file_tree::empty_folder;
+use super::file_tree::{create_folder, remove_folder};
 use crate::run::RunSpec;
 use crate::run::logs::node_logs;
 use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::records::own_files;
 
 /// The input file of the child process that executes negative controls: a list of [`RunSpec`].
 pub(crate) const SPECS: &str = "specs.json";
@@ -127,7 +128,9 @@ pub(crate) fn execute(
     specs: &[RunSpec],
     folder: &Path,
 ) -> anyhow::Result<Vec<Control>> {
-    empty_folder(folder)?;
+    let folder = &own_files::claim(folder.to_owned())?;
+    remove_folder(folder)?;
+    create_folder(folder)?;
     files::write_json(&folder.join(SPECS), &specs)?;
     let output = File::create(folder.join(OUTPUT))?;
     let arguments = [OsString::from("doctor"), "--controls-in".into(), folder.into()];

@@ -92,12 +92,11 @@ pub(crate) fn copy_file(file: &Path, from: &Path, to: &Path) -> anyhow::Result<(
     Ok(())
 }
 
-/// Creates `folder`, after deleting whatever an earlier command left there.
-pub(crate) fn empty_folder(folder: &Path) -> io::Result<()> {
-    let removed = if folder.exists() { std::fs::remove_dir_all(folder) } else { Ok(()) };
-    removed.and_then(|()| std::fs::create_dir_all(folder)).map_err(|error| {
-        io::Error::new(error.kind(), format!("empty {}: {error}", folder.display()))
-    })
+/// Like [`copy_file`], but makes a hard link where that is possible.
+pub(crate) fn link_or_copy(file: &Path, from: &Path, to: &Path) -> anyhow::Result<()> {
+    let copy = to.join(file.strip_prefix(from)?);
+    create_folder(copy.parent().unwrap_or(to))?;
+    fs::hard_link(file, copy).or_else(|_| copy_file(file, from, to))
 }
 
 /// Removes a file, if it exists.

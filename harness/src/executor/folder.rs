@@ -1,7 +1,7 @@
 //! The folders of campaigns: `<out>/<suite or hunt>/<date>/`.
 //!
 //! Users keep copies and notes among these folders. So only a folder whose name is a date may be
-//! continued or removed, and only files with known names are removed from it.
+//! continued or removed, and only the files in its record (see `own_files`) are removed from it.
 
 use std::cmp::Reverse;
 use std::fs::{self, File, TryLockError};
@@ -12,9 +12,9 @@ use anyhow::Context;
 use report::files;
 use serde::{Deserialize, Serialize};
 
-use super::file_tree::{create_folder, entries, remove_file, remove_folder};
+use super::file_tree::{create_folder, entries};
+use crate::run::records::own_files;
 use crate::run::records::run_folder::CREATED;
-use crate::run::sealed_world::kept_files;
 use crate::usage::BadUsage;
 
 /// The subfolder of a campaign that holds one folder per run.
@@ -23,9 +23,6 @@ pub(crate) const INDEX: &str = "index.html";
 pub(crate) const SUMMARY: &str = "summary.md";
 pub(crate) const JUNIT: &str = "junit.xml";
 
-/// The files that Breakwater may write into the folder of any kind of campaign.
-const COMMON_FILES: [&str; 6] =
-    [CREATED, INDEX, JUNIT, SUMMARY, super::shards::MERGED, super::shards::SHARD];
 /// Maximum number of names to try for a new campaign folder, if other processes take names at the
 /// same time.
 const ATTEMPTS_MAX: u16 = 100;
@@ -142,6 +139,7 @@ impl CampaignFolders {
                 }
             }
             files::write_json(&campaign.path.join(CREATED), &Created { time })?;
+            own_files::adopt_campaign(&campaign.path)?;
             return Ok(campaign);
         }
         anyhow::bail!(
@@ -166,31 +164,6 @@ impl CampaignFolder {
         let text = fs::read(self.path.join(CREATED)).unwrap_or_default();
         let recorded = serde_json::from_slice(&text).ok().map(|Created { time }| time);
         CreationOrder { time: recorded.or(name.map(|name| name.date.to_string())), name }
-    }
-
-    /// Deletes the campaign's runs, the [`COMMON_FILES`], and the files whose relative paths
-    /// satisfy `is_own`. Other files belong to the user and stay. Returns whether the folder is
-    /// gone.
-    pub(crate) fn remove(&self, is_own: impl Fn(&Path) -> bool) -> anyhow::Result<bool> {
-        remove_folder(&self.path.join(RUNS))?;
-        remove_folder(&self.path.join(kept_files::POOL))?;
-        let mut folders = entries(&self.path, fs::FileType::is_dir)?;
-        folders.push(self.path.clone());
-        for folder in folders {
-            let mut has_removed = false;
-            for file in entries(&folder, fs::FileType::is_file)? {
-                let below = file.strip_prefix(&self.path)?;
-                if COMMON_FILES.iter().any(|name| below == Path::new(name)) || is_own(below) {
-                    remove_file(&file)?;
-                    has_removed = true;
-                }
-            }
-            if has_removed {
-                // The folder stays if the user has files in it.
-                let _ = fs::remove_dir(folder);
-            }
-        }
-        Ok(!self.path.exists())
     }
 }
 
@@ -265,26 +238,6 @@ mod tests {
         assert_eq!(
             campaigns.create_at("2026-11-22T02".to_owned()).unwrap().name(),
             "2026-11-22.10"
-        );
-    }
-
-    #[test]
-    fn the_files_of_the_user_outlast_their_night() {
-        let out = tempfile::tempdir().unwrap();
-        let campaign = CampaignFolders::new(out.path(), "hunt").unwrap().create().unwrap();
-        let remove = |files: &[&str]| {
-            for file in files.iter().map(|file| campaign.path.join(file)) {
-                fs::create_dir_all(file.parent().unwrap()).unwrap();
-                fs::write(file, "").unwrap();
-            }
-            campaign.remove(|file| file == Path::new("findings/1.md")).unwrap()
-        };
-        assert!(remove(&["runs/1/log", "index.html", "findings/1.md"]));
-        assert!(!remove(&["runs/1/log", "findings/1.md", "findings/notes.md", "mine/index.html"]));
-        let left = super::super::file_tree::files_below(&campaign.path, 9).unwrap();
-        assert_eq!(
-            left,
-            ["findings/notes.md", "mine/index.html"].map(|file| campaign.path.join(file))
         );
     }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use report::exit_code::Exit;
-use report::recorded_run::RecordedRun;
+use report::files::WriteError;
 
 use super::child_runs::ChildRuns;
 use super::folder::RUNS;
@@ -14,7 +14,8 @@ use super::pool::{ChildRun, Pool, Request};
 use super::run_record::RunRecord;
 use super::running::Running;
 use crate::failure::Evidence;
-use crate::run::detection::evidence::has_load;
+use crate::run::detection::evidence::{has_ended, has_load};
+use crate::run::records::{cut_off, own_files};
 use crate::run::sealed_world::spin;
 use crate::run::{RunSpec, judging};
 
@@ -76,22 +77,66 @@ pub(crate) struct EndedJob {
     pub(crate) evidence: Evidence,
     /// Whether the run was stopped because the campaign's time budget was used up.
     pub(crate) is_late: bool,
+    /// The reason why the files of a run that was cut off could not be checked, such as a full disk.
+    pub(crate) check_error: Option<anyhow::Error>,
 }
 
-/// Executes `jobs` in the campaign folder `root`, and then further jobs from `more` while there is
-/// time and disk space. Calls `done` after each run.
-///
-/// A run that a stop signal cut short is discarded unless it shows a defect, so a command that
-/// resumes the campaign executes that run again.
+/// The caller of [`execute_queue`], which chooses the jobs and hears of their runs.
+pub(crate) trait JobQueue {
+    /// The jobs to execute next. Empty if there are none at present.
+    fn more(&mut self) -> anyhow::Result<Vec<Job>>;
+
+    /// Called just before the run of `job` starts. May change the job's slot.
+    fn starting(&mut self, _job: &mut Job) -> anyhow::Result<()> {
+        Ok(())
+    }
+
+    fn done(&mut self, ended: EndedJob) -> anyhow::Result<()>;
+}
+
+/// Executes `jobs`, and then further jobs from `more`, as [`execute_queue`] does. Calls `done` after each run.
 pub(crate) fn execute(
     runs: &ChildRuns,
     root: &Path,
     jobs: Vec<Job>,
     limits: JobLimits,
-    mut more: impl FnMut() -> Vec<Job>,
-    mut done: impl FnMut(EndedJob) -> anyhow::Result<()>,
+    more: impl FnMut() -> Vec<Job>,
+    done: impl FnMut(EndedJob) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let mut waiting: VecDeque<Job> = jobs.into();
+    execute_queue(runs, root, limits, &mut ClosureQueue { jobs, more, done })
+}
+
+struct ClosureQueue<More, Done> {
+    jobs: Vec<Job>,
+    more: More,
+    done: Done,
+}
+
+impl<More, Done> JobQueue for ClosureQueue<More, Done>
+where
+    More: FnMut() -> Vec<Job>,
+    Done: FnMut(EndedJob) -> anyhow::Result<()>,
+{
+    fn more(&mut self) -> anyhow::Result<Vec<Job>> {
+        Ok(if self.jobs.is_empty() { (self.more)() } else { std::mem::take(&mut self.jobs) })
+    }
+
+    fn done(&mut self, ended: EndedJob) -> anyhow::Result<()> {
+        (self.done)(ended)
+    }
+}
+
+/// Executes the jobs of `queue` in the campaign folder `root`, while there is time and disk space.
+///
+/// A run that a stop signal cut short is reported only if it shows a defect, so a command that resumes the
+/// campaign executes that run again. If the run was not even checked, its files stay for that command.
+pub(crate) fn execute_queue(
+    runs: &ChildRuns,
+    root: &Path,
+    limits: JobLimits,
+    queue: &mut dyn JobQueue,
+) -> anyhow::Result<()> {
+    let mut waiting = VecDeque::new();
     let mut pool = Pool::new(runs, limits.jobs);
     pool.grants_overtime = true;
     let stop_at = limits.deadline.zip(limits.grace).map(|(deadline, grace)| deadline + grace);
@@ -100,15 +145,16 @@ pub(crate) fn execute(
         let is_quiet = !pool.is_stopped() && pool.running().any(Running::asks_others_to_pause);
         while pool.has_free_slot() && !is_quiet {
             if waiting.is_empty() {
-                waiting = more().into();
+                waiting = queue.more()?.into();
             }
-            let Some(job) = next_in_time(&mut waiting, limits) else { break };
+            let Some(mut job) = next_in_time(&mut waiting, limits) else { break };
             if pool.running().any(|other| job.is_alone || other.job.is_alone)
                 || !runs.disk.admits_run(root, pool.count())
             {
                 waiting.push_front(job);
                 break;
             }
+            queue.starting(&mut job)?;
             let out = root.join(RUNS).join(&job.slot);
             let request = Request::new(job.spec.clone(), &out);
             pool.start(Running::new(job, out), request)?;
@@ -130,14 +176,16 @@ pub(crate) fn execute(
                 overruns.add(run.took);
             }
             if run.interrupted && !matches!(run.exit, Exit::Invalid | Exit::NotRecovered) {
-                run.remove();
+                if run.has_results() {
+                    run.remove();
+                }
                 continue;
             }
             if run.exit == Exit::Invalid && !running.job.is_repetition {
                 // Repeat at once, while the conditions on the machine are similar.
                 waiting = running.job.repetitions(limits.reruns).chain(waiting).collect();
             }
-            done(finish(root, running, run))?;
+            queue.done(finish(root, running, run))?;
         }
     }
 }
@@ -153,13 +201,8 @@ fn finish(root: &Path, running: Running, mut run: ChildRun) -> EndedJob {
     {
         platform::output::note(&format!("warning: cannot record that a run hung: {error}"));
     }
-    if let Some(folder) = run.folder.as_deref().filter(|folder| is_cut_off && has_load(folder))
-        && let Ok(recorded) = RecordedRun::read(folder)
-        && let Ok(judged) = judging::judge_recorded(folder, &recorded)
-    {
-        run.exit = judged.results.exit();
-        run.results = Some(judged.results);
-    }
+    let needs_check = is_cut_off && run.folder.as_deref().is_some_and(has_load);
+    let check_error = complete_files(&mut run, needs_check).err();
     let evidence = run.evidence();
     let mut record = RunRecord::new(root, &running.job, running.started, &run, &evidence);
     if running.stopped.is_some() && is_cut_off {
@@ -173,7 +216,21 @@ fn finish(root: &Path, running: Running, mut run: ChildRun) -> EndedJob {
             running.out.display()
         );
     }
-    EndedJob { job: running.job, run, record, evidence, is_late: running.is_late }
+    EndedJob { job: running.job, run, record, evidence, is_late: running.is_late, check_error }
+}
+
+/// Does what a run that was cut off has left undone: checks its files if it `needs_check`, and records them.
+fn complete_files(run: &mut ChildRun, needs_check: bool) -> anyhow::Result<()> {
+    let Some(folder) = run.folder.as_deref() else { return Ok(()) };
+    if needs_check && has_load(folder) {
+        let recorded = cut_off::read(folder)?;
+        let results = judging::judge_recorded(folder, &recorded)?.results;
+        (run.exit, run.results) = (results.exit(), Some(results));
+    } else if needs_check {
+        cut_off::examine_nodes(folder)?;
+    }
+    own_files::record_run(folder);
+    Ok(())
 }
 
 impl Job {
@@ -216,6 +273,27 @@ pub(crate) fn ends_by(spec: &RunSpec, is_short: bool, deadline: Instant) -> bool
 }
 
 impl EndedJob {
+    /// Checks the files that an earlier command has left of `job`. The job gets the options of that run.
+    pub(crate) fn of_abandoned_run(root: &Path, mut job: Job, started: String) -> EndedJob {
+        let mut run = ChildRun::left_in(Some(root.join(RUNS).join(&job.slot)));
+        let folder = run.folder.clone().unwrap_or_default();
+        let is_checked = has_ended(&folder) && folder.join("report.html").exists();
+        let check_error = complete_files(&mut run, !is_checked).err();
+        let facts = run.results.as_ref().map(|results| &results.facts);
+        run.interrupted = facts.is_none_or(|facts| facts.interrupted);
+        run.took = Duration::from_nanos(facts.map_or(0, |facts| facts.end));
+        // Without its options, a failure only lacks the command that repeats it.
+        job.spec = RunSpec::from_run(&folder).unwrap_or(job.spec);
+        let evidence = run.evidence();
+        let record = RunRecord::new(root, &job, started, &run, &evidence);
+        EndedJob { job, run, record, evidence, is_late: false, check_error }
+    }
+
+    /// Fails if the check of a run that was cut off could not write its files, and so may have lost a failure.
+    pub(crate) fn fail_if_unwritable(&mut self) -> anyhow::Result<()> {
+        self.check_error.take_if(|error| error.is::<WriteError>()).map_or(Ok(()), Err)
+    }
+
     /// The time that the run took from the campaign's budget. A simulated run counts with at most
     /// its CPU time, because it may have been paused in favour of real runs.
     pub(crate) fn cost(&self) -> Duration {

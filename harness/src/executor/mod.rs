@@ -15,6 +15,7 @@
 //! | `rate_probe`, `seeds` | choose the rate and the seed of a run |
 //! | `run_evidence`, `run_record`, `key_figures` | summarise a finished run |
 //! | `folder`, `file_tree`, `archive` | create, lock and prune the folders of campaigns |
+//! | `exported` | list the files that may leave the machine |
 //! | `disk_space`, `node_data` | keep a campaign from filling the disk |
 //! | `shards`, `maps` | split a campaign across machines, and merge the parts |
 
@@ -22,6 +23,7 @@ pub(crate) mod archive;
 pub(crate) mod child_runs;
 pub(crate) mod controls;
 pub(crate) mod disk_space;
+pub(crate) mod exported;
 pub(crate) mod file_tree;
 pub(crate) mod folder;
 pub(crate) mod jobs;

@@ -18,21 +18,24 @@ use report::recorded_run;
 use report::results::Results;
 
 use super::child_runs::{ChildRuns, WaitEnd, exit, pass_on};
-use super::file_tree::{empty_folder, remove_file};
+use super::file_tree::remove_file;
 use crate::run::RunSpec;
 use crate::run::logs::node_logs;
 use crate::run::process::command_line;
+use crate::run::records::own_files;
+use crate::run::sealed_world::kept_files;
 use crate::scenario;
 
 /// Maximum number of runs per job slot that are started but not yet returned. Limits how far the
 /// pool runs ahead of a slow run whose result must come first.
 const UNRETURNED_PER_JOB_MAX: usize = 4;
-const STDERR: &str = "stderr.txt";
+pub(super) const STDOUT: &str = "stdout.txt";
+pub(super) const STDERR: &str = "stderr.txt";
 /// Number of lines from the end of stderr that are quoted for a run without results.
 const STDERR_LINES: usize = 12;
 /// The name of the symbolic link that a run creates in its `--out` folder, and that points to the
 /// run's own folder.
-pub(super) const LATEST: &str = "latest";
+pub(crate) const LATEST: &str = "latest";
 /// The file that a run creates in its `--out` folder while its cluster needs extra time, to ask
 /// that other runs pause.
 pub(super) const OVERTIME: &str = "overtime";
@@ -61,16 +64,21 @@ impl Request {
     }
 }
 
-/// Empties the folder `out`, and writes `spec` there as a scenario file, which preserves the seeds
+/// Deletes earlier runs in the folder `out`, and writes `spec` there as a scenario file, which preserves the seeds
 /// of the steps. Returns the options that run this file.
 pub(crate) fn through_scenario(spec: &RunSpec, about: String, out: &Path) -> io::Result<RunSpec> {
-    empty_folder(out)?;
+    let created = own_files::clear(out).and_then(|()| own_files::create(out, &[scenario::FILE]));
+    created.map_err(io_error)?;
     let path = out.join(scenario::FILE);
     spec.to_scenario(about).write(&path).map_err(io::Error::other)?;
     let mut from_file = RunSpec::from_scenario(path).map_err(io::Error::other)?;
     from_file.observe.clone_from(&spec.observe);
     from_file.near.clone_from(&spec.near);
     Ok(from_file)
+}
+
+fn io_error(error: anyhow::Error) -> io::Error {
+    io::Error::other(format!("{error:#}"))
 }
 
 /// A run in a child process that has exited, with its results.
@@ -92,6 +100,22 @@ pub(crate) struct ChildRun {
 }
 
 impl ChildRun {
+    /// The run that a process has left in `out`. The exit code is that of its results, if it has any.
+    pub(super) fn left_in(out: Option<PathBuf>) -> ChildRun {
+        let folder = out.as_ref().and_then(|out| std::fs::canonicalize(out.join(LATEST)).ok());
+        let results = folder.as_ref().and_then(|folder| recorded_run::results(folder).ok());
+        ChildRun {
+            exit: results.as_ref().map_or(Exit::Abandoned, Results::exit),
+            interrupted: false,
+            out,
+            folder,
+            results,
+            began_at: jiff::Timestamp::now(),
+            took: Duration::ZERO,
+            cpu: Duration::ZERO,
+        }
+    }
+
     /// How long a real run took from its launch until its nodes served and its clients were
     /// connected.
     pub(crate) fn start_of_cluster(&self) -> Option<Duration> {
@@ -141,7 +165,7 @@ impl ChildRun {
     pub(crate) fn remove(&self) {
         if let Some(out) = &self.out {
             // The user may delete what cannot be deleted here.
-            let _ = std::fs::remove_dir_all(out);
+            let _ = own_files::clear(out);
         }
     }
 }
@@ -234,12 +258,13 @@ impl<'a, T> Pool<'a, T> {
             Request::InFolder { spec, out } => {
                 let mut arguments = spec.child_arguments().map_err(io::Error::other)?;
                 arguments.extend(["--out".into(), out.clone().into()]);
-                std::fs::create_dir_all(&out)?;
+                let names = [STDOUT, STDERR, LATEST, OVERTIME, kept_files::POOL];
+                own_files::create(&out, &names).map_err(io_error)?;
                 // A run that was killed may have left these files.
                 for name in [LATEST, OVERTIME] {
                     remove_file(&out.join(name)).map_err(io::Error::other)?;
                 }
-                let stdout = File::create(out.join("stdout.txt"))?;
+                let stdout = File::create(out.join(STDOUT))?;
                 let stderr = File::create(out.join(STDERR))?;
                 let overtime = std::path::absolute(out.join(OVERTIME))?;
                 folder = Some(out);
@@ -375,12 +400,8 @@ impl<'a, T> Pool<'a, T> {
             let _ = stderr.rewind().and_then(|()| io::copy(&mut stderr, &mut io::stderr()));
             let _ = stdout.rewind().and_then(|()| io::copy(&mut stdout, &mut io::stdout()));
         }
-        let folder = out.as_ref().and_then(|out| std::fs::canonicalize(out.join(LATEST)).ok());
-        let results = folder.as_ref().and_then(|folder| recorded_run::results(folder).ok());
-        Some((
-            tag,
-            ChildRun { exit: exit(status), out, folder, results, interrupted, began_at, took, cpu },
-        ))
+        let left = ChildRun::left_in(out);
+        Some((tag, ChildRun { exit: exit(status), interrupted, began_at, took, cpu, ..left }))
     }
 }
 

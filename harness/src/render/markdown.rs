@@ -9,6 +9,7 @@ use platform::output;
 use report::{files, words};
 
 use crate::executor::folder::SUMMARY;
+use crate::run::records::own_files::claim;
 
 /// The environment variable that names the file which GitHub Actions shows on the page of a job.
 const JOB_SUMMARY_VARIABLE: &str = "GITHUB_STEP_SUMMARY";
@@ -68,7 +69,7 @@ impl JobSummary {
 
     /// Writes the document to `summary.md` in `folder`. Under GitHub Actions, also appends it to
     /// the page of the job.
-    pub(crate) fn publish(&self, folder: &Path) -> Result<(), files::WriteError> {
+    pub(crate) fn publish(&self, folder: &Path) -> anyhow::Result<()> {
         let bytes = self.text().as_bytes();
         if let Some(path) = std::env::var_os(JOB_SUMMARY_VARIABLE).filter(|path| !path.is_empty()) {
             let page = File::options().append(true).create(true).open(&path);
@@ -80,7 +81,7 @@ impl JobSummary {
                 ));
             }
         }
-        files::write_atomically(&folder.join(SUMMARY), bytes)
+        Ok(files::write_atomically(&claim(folder.join(SUMMARY))?, bytes)?)
     }
 }
 

@@ -228,6 +228,7 @@ impl Evaluation {
             summary.paragraph(HOW_TO_REPEAT);
             summary.code(&commands.join("\n"));
         }
+        self.needs_of_replay().iter().for_each(|needs| summary.paragraph(needs));
         summary.paragraph(totals);
         if let Some(url) = &self.job.url {
             summary.paragraph(&format!("Produced by the CI job {url}"));
@@ -257,6 +258,7 @@ impl Evaluation {
                         p { (HOW_TO_REPEAT) }
                         pre tabindex="0" { code { (commands.join("\n")) } }
                     }
+                    @if let Some(needs) = self.needs_of_replay() { p.note { (needs) } }
                 }
             }
             section #totals {

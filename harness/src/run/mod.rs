@@ -70,7 +70,7 @@ use self::process::progress::ProgressPrinter;
 use self::process::stop::Stop;
 use self::records::live_run::LiveRun;
 use self::records::run_folder::{RunFolder, RunFolderError};
-use self::records::{recorded_images, recorded_variables};
+use self::records::{cut_off, own_files, recorded_images, recorded_variables};
 pub use self::spec::RunSpec;
 #[doc(hidden)]
 pub use crate::compat::run::*;
@@ -129,6 +129,7 @@ pub(crate) async fn make(
     if finished.results.exit() == Exit::Valid && !options.spec.keep_data {
         cluster.remove_data();
     }
+    own_files::record_run(&finished.folder);
     Ok(Some(finished))
 }
 
@@ -230,6 +231,9 @@ pub(crate) async fn operate(
 ) -> Result<Option<(Recorded, Arc<Cluster>)>, RunError> {
     let spec = &options.spec;
     let (system, cluster) = assemble(options, chosen, run_folder)?;
+    if !spec.is_sealed() {
+        cluster.keep_notes(run_folder.file(cut_off::NOTES));
+    }
     let started = tokio::select! {
         started = cluster.start() => started,
         () = stop.wait() => {
@@ -292,9 +296,14 @@ pub(crate) async fn operate(
         recorded.facts.harness_failures.insert(0, error.to_string());
     }
     logs::crashes::write_of_nodes(&run_folder.path(), &recorded.node_failures)?;
-    files::write_json(&run_folder.file("facts.json"), &recorded.facts)?;
     if !recorded.node_checks.is_empty() {
         files::write_json(&run_folder.file(recorded_run::NODE_CHECKS), &recorded.node_checks)?;
+    }
+    // This file comes last, because it marks the run as complete.
+    files::write_json(&run_folder.file("facts.json"), &recorded.facts)?;
+    if !spec.is_sealed() {
+        // Notes that stay are never read.
+        let _ = std::fs::remove_file(run_folder.file(cut_off::NOTES));
     }
     Ok(Some((recorded, cluster)))
 }

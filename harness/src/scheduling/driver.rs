@@ -1,21 +1,27 @@
 //! Executes the runs of a campaign, and records the outcome of each one.
 
-use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+
+use report::exit_code::Exit;
+use report::trace::{Row, Trace};
 
 use super::follow_ups::{Deadlines, FollowUps};
 use super::read_outcome::{FinishedRun, read_outcome};
 use super::recorder::Recorder;
-use super::{PlannedRun, RunFeedback, RunPlan, RunSource};
+use super::{PlannedRun, RunFeedback, RunPlan, RunSource, started};
 use crate::evaluation::{Campaign, Evaluation};
 use crate::executor::child_runs::ChildRuns;
-use crate::executor::jobs::{EndedJob, JobLimits, RETRIES_MAX, execute, expected};
+use crate::executor::folder::RUNS;
+use crate::executor::jobs::{
+    EndedJob, Job, JobLimits, JobQueue, RETRIES_MAX, execute_queue, expected,
+};
 use crate::executor::node_data;
 use crate::explain::isolate::ExperimentSpace;
 use crate::outcome::{RunId, RunOutcome, RunPurpose};
 use crate::render::finding_page::FindingPages;
+use crate::run::records::own_files;
 
 /// Default time that runs may continue after the budget is used up, before they are stopped.
 pub(crate) const GRACE: Duration = Duration::from_secs(30);
@@ -39,7 +45,11 @@ pub(crate) struct Driver<'a> {
     pub(super) recorder: Recorder,
     follow_ups: FollowUps,
     pages: FindingPages,
-    /// The plans of the runs that were handed out and have not ended, by [`Job::slot`](crate::executor::jobs::Job).
+    /// Prints a text about new findings.
+    announce: fn(&str),
+    /// The folders of failed runs that are not needed, but must stay until their outcomes are saved.
+    unneeded: Vec<PathBuf>,
+    /// The plans of the runs that were handed out and have not ended, by [`Job::slot`].
     plans: BTreeMap<String, RunPlan>,
     /// The failed runs by name and seed. The executor repeats a suite's failed runs by itself, and such
     /// a repetition is recognised by these two values.
@@ -60,10 +70,13 @@ impl<'a> Driver<'a> {
         root: &Path,
         campaign: Campaign,
         announce: fn(&str),
-    ) -> Driver<'a> {
-        Driver {
+    ) -> anyhow::Result<Driver<'a>> {
+        own_files::adopt_campaign(root)?;
+        Ok(Driver {
             runs,
-            recorder: Recorder::new(root, campaign, announce),
+            recorder: Recorder::new(root, campaign),
+            announce,
+            unneeded: Vec::new(),
             follow_ups: FollowUps::new(root),
             pages: FindingPages::default(),
             plans: BTreeMap::new(),
@@ -72,7 +85,7 @@ impl<'a> Driver<'a> {
             grace: GRACE,
             longest_run: Duration::ZERO,
             finish_by: None,
-        }
+        })
     }
 
     /// Lets experiments vary the runs of each named system within its [`ExperimentSpace`].
@@ -172,10 +185,33 @@ impl<'a> Driver<'a> {
 
     /// Writes the pages of the findings, and lets `source` write its files.
     pub(crate) fn save(&mut self, source: &mut dyn RunSource) -> anyhow::Result<()> {
+        self.write_finding_pages(&|trace| source.rare_calls(trace))?;
+        self.save_with(|campaign, evaluation| source.save(campaign, evaluation))
+    }
+
+    pub(crate) fn write_finding_pages(
+        &mut self,
+        rare_calls: &dyn Fn(&Trace) -> Vec<Row>,
+    ) -> anyhow::Result<()> {
         self.recorder.evaluate();
         let Recorder { root, campaign, evaluation, .. } = &mut self.recorder;
-        self.pages.write(root, campaign, evaluation, &|trace| source.rare_calls(trace))?;
-        source.save(campaign, evaluation)
+        self.pages.write(root, campaign, evaluation, rare_calls)
+    }
+
+    /// Lets `save` write the journal. Only then announces new findings, so that a kill cannot lose a finding
+    /// that the user has seen.
+    pub(crate) fn save_with(
+        &mut self,
+        save: impl FnOnce(&Campaign, &Evaluation) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        save(&self.recorder.campaign, &self.recorder.evaluation)?;
+        let news = std::mem::take(&mut self.recorder.news);
+        if !news.is_empty() {
+            (self.announce)(&news);
+        }
+        // A folder that cannot be deleted does no harm, and the user can delete it.
+        self.unneeded.drain(..).for_each(|slot| drop(own_files::clear(&slot)));
+        Ok(())
     }
 
     /// Returns the campaign with all recorded runs.
@@ -184,38 +220,21 @@ impl<'a> Driver<'a> {
         self.recorder.campaign
     }
 
-    fn limits_after_budget(&self) -> JobLimits {
+    pub(super) fn limits_after_budget(&self) -> JobLimits {
         let enough = Instant::now() + (self.longest_run * DECIDING_RUNS).max(DECIDING_MIN);
         let deadline = Some(self.finish_by.map_or(enough, |end| end.min(enough)));
         JobLimits { jobs: self.jobs, deadline, grace: Some(self.grace), reruns: 0 }
     }
 
-    fn execute(
+    pub(super) fn execute(
         &mut self,
         source: &mut dyn RunSource,
         limits: JobLimits,
-        mut next: impl FnMut(&mut dyn RunSource, &Evaluation, &mut FollowUps) -> Vec<PlannedRun>,
+        next: impl FnMut(&mut dyn RunSource, &Evaluation, &mut FollowUps) -> Vec<PlannedRun>,
     ) -> anyhow::Result<()> {
         let (runs, root) = (self.runs, self.recorder.root.clone());
-        // The executor takes two closures, which both need the driver and the source.
-        let both = RefCell::new((self, source));
-        let more = || {
-            let (driver, source) = &mut *both.borrow_mut();
-            driver.record(source.take_own_outcomes());
-            driver.recorder.evaluate_if_due();
-            driver.follow_ups.update(&mut driver.recorder);
-            let planned = next(*source, &driver.recorder.evaluation, &mut driver.follow_ups);
-            let jobs = planned.into_iter().map(|PlannedRun { job, plan }| {
-                driver.plans.insert(job.slot.clone(), plan);
-                job
-            });
-            jobs.collect()
-        };
-        execute(runs, &root, Vec::new(), limits, more, |ended| {
-            let (driver, source) = &mut *both.borrow_mut();
-            driver.on_end(*source, &ended)
-        })?;
-        both.into_inner().0.note_full_disk();
+        execute_queue(runs, &root, limits, &mut Phase { driver: self, source, next })?;
+        self.note_full_disk();
         Ok(())
     }
 
@@ -231,17 +250,14 @@ impl<'a> Driver<'a> {
     }
 
     /// Records a run that has ended, and deletes its files unless someone needs them.
-    fn on_end(&mut self, source: &mut dyn RunSource, ended: &EndedJob) -> anyhow::Result<()> {
-        let EndedJob { job, run: child, record, evidence, is_late } = ended;
+    pub(super) fn on_end(
+        &mut self,
+        source: &mut dyn RunSource,
+        plan: RunPlan,
+        ended: &EndedJob,
+    ) -> anyhow::Result<()> {
+        let EndedJob { job, run: child, record, evidence, is_late, .. } = ended;
         self.longest_run = self.longest_run.max(expected(&job.spec));
-        let key = (job.name.clone(), job.seed);
-        let plan = self.plans.remove(&job.slot).unwrap_or_else(|| {
-            let of = self.failed_runs.get(&key).copied().unwrap_or_default();
-            RunPlan {
-                purpose: RunPurpose::Repetition { of, stops_early: false },
-                ..RunPlan::default()
-            }
-        });
         let finished = FinishedRun {
             spec: &job.spec,
             child,
@@ -252,7 +268,7 @@ impl<'a> Driver<'a> {
         let (outcome, status) =
             self.recorder.record(read_outcome(&self.recorder.root, plan, &finished));
         if outcome.case().is_some() && !outcome.failures.is_empty() {
-            self.failed_runs.insert(key, outcome.id);
+            self.failed_runs.insert((job.name.clone(), job.seed), outcome.id);
         }
 
         let keeps_node_data =
@@ -265,17 +281,80 @@ impl<'a> Driver<'a> {
             source.learn(ended, &RunFeedback { outcome: &outcome, status, evaluation })?;
         if let Some(folder) = record.folder.as_ref().map(|it| self.recorder.root.join(it)) {
             if outcome.folder.is_none() && !is_in_experiments && !is_wanted {
-                // A folder that cannot be deleted does no harm, and the user can delete it.
-                let _ = std::fs::remove_dir_all(folder);
+                let slot = self.recorder.root.join(RUNS).join(&job.slot);
+                if outcome.failures.is_empty() {
+                    child.remove();
+                } else {
+                    node_data::remove(&folder);
+                    self.unneeded.push(slot);
+                }
             } else if keeps_node_data {
                 node_data::make_sparse(&folder);
             } else {
                 node_data::remove(&folder);
             }
         }
-        if source.is_save_due() || evaluation.findings.len() != self.pages.count() {
+        if source.is_save_due() || self.has_news() {
             self.save(source)?;
         }
+        source.announce_runs();
         Ok(())
+    }
+
+    fn has_news(&self) -> bool {
+        !self.recorder.news.is_empty()
+            || self.recorder.evaluation.findings.len() != self.pages.count()
+    }
+}
+
+/// One phase of a campaign as the executor sees it. `next` chooses the runs.
+struct Phase<'p, 'a, Next> {
+    driver: &'p mut Driver<'a>,
+    source: &'p mut dyn RunSource,
+    next: Next,
+}
+
+impl<Next> JobQueue for Phase<'_, '_, Next>
+where
+    Next: FnMut(&mut dyn RunSource, &Evaluation, &mut FollowUps) -> Vec<PlannedRun>,
+{
+    fn more(&mut self) -> anyhow::Result<Vec<Job>> {
+        let Phase { driver, source, next } = self;
+        driver.record(source.take_own_outcomes());
+        driver.recorder.evaluate_if_due();
+        driver.follow_ups.update(&mut driver.recorder);
+        if !driver.recorder.news.is_empty() {
+            driver.save(*source)?;
+        }
+        let planned = next(*source, &driver.recorder.evaluation, &mut driver.follow_ups);
+        let jobs = planned.into_iter().map(|PlannedRun { job, plan }| {
+            driver.plans.insert(job.slot.clone(), plan);
+            job
+        });
+        Ok(jobs.collect())
+    }
+
+    fn starting(&mut self, job: &mut Job) -> anyhow::Result<()> {
+        let Driver { plans, failed_runs, recorder, .. } = self.driver;
+        let plan = plans.remove(&job.slot).unwrap_or_else(|| {
+            let of = failed_runs.get(&(job.name.clone(), job.seed)).copied().unwrap_or_default();
+            RunPlan {
+                purpose: RunPurpose::Repetition { of, stops_early: false },
+                ..RunPlan::default()
+            }
+        });
+        let plan = started::note_start(&recorder.root, job, plan)?;
+        plans.insert(job.slot.clone(), plan);
+        Ok(())
+    }
+
+    fn done(&mut self, mut ended: EndedJob) -> anyhow::Result<()> {
+        if matches!(ended.run.exit, Exit::Invalid | Exit::NotRecovered) {
+            started::note_failure(&self.driver.recorder.root.join(RUNS).join(&ended.job.slot));
+        }
+        // The run stays without an outcome, so the command that continues checks it when there is space.
+        ended.fail_if_unwritable()?;
+        let plan = self.driver.plans.remove(&ended.job.slot).unwrap_or_default();
+        self.driver.on_end(self.source, plan, &ended)
     }
 }

@@ -10,7 +10,6 @@ use report::trace::Trace;
 
 use super::read_outcome::read_smaller_run;
 use super::{Driver, RunSource};
-use crate::executor::file_tree::remove_folder;
 use crate::executor::node_data;
 use crate::executor::pool::cores;
 use crate::explain::kept_test::KeptTest;
@@ -22,6 +21,7 @@ use crate::explain::{Verbosity, trace};
 use crate::failure::FaultEffects;
 use crate::grouping::Finding;
 use crate::outcome::{Explanation, ShrinkStage};
+use crate::run::records::own_files;
 
 /// One kind of work that is done for each finding in turn, such as shrinking.
 struct ExplanationPass {
@@ -185,7 +185,7 @@ impl Driver<'_> {
         let added = sweep.repeat(self.runs, is_measured)?.rate;
         rate.failed += added.failed;
         rate.runs += added.runs;
-        remove_folder(folder)?;
+        own_files::clear(folder)?;
         Ok(Explanation {
             rate: Some(rate).filter(|rate| rate.runs > 0),
             ..finding.explanation.clone()

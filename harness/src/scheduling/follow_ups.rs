@@ -15,12 +15,13 @@ use crate::acceptance::Accepted;
 use crate::evaluation::Evaluation;
 use crate::executor::folder::RUNS;
 use crate::executor::jobs::{EndedJob, Job, ends_by};
-use crate::executor::pool::through_scenario;
+use crate::executor::pool::{LATEST, through_scenario};
 use crate::executor::run_record::relative;
 use crate::explain::isolate::{ExperimentSpace, Isolation, NextExperiment, in_real_world};
 use crate::failure::{START, Signature};
 use crate::grouping::Finding;
 use crate::outcome::{Explanation, FailureId, GeneratedCase, RunId, RunPurpose, ShrinkStage};
+use crate::run::records::own_files;
 use crate::run::{RunSpec, detection};
 
 /// Maximum number of real runs for a finding that is suspected of being an artefact of the simulation.
@@ -285,11 +286,15 @@ impl FollowUps {
         impossible.into_iter().for_each(|explanation| recorder.record_explanation(explanation));
     }
 
-    /// Forgets the runs that were handed out, but never started or never ended.
+    /// Forgets the runs that were handed out, but never started or never ended. The files of a run that has
+    /// started stay, for the check of abandoned runs.
     pub(super) fn forget_running(&mut self) {
         for name in std::mem::take(&mut self.running).into_keys() {
-            // A folder that cannot be deleted does no harm, and the user can delete it.
-            let _ = std::fs::remove_dir_all(self.root.join(RUNS).join(name));
+            let slot = self.root.join(RUNS).join(name);
+            if !slot.join(LATEST).exists() {
+                // A folder that cannot be deleted does no harm, and the user can delete it.
+                let _ = own_files::clear(&slot);
+            }
         }
     }
 
@@ -333,7 +338,7 @@ impl FollowUps {
                 && !recorder.needs_files_in(&format!("{RUNS}/{slot}"))
             {
                 // A folder that cannot be deleted does no harm, and the user can delete it.
-                let _ = std::fs::remove_dir_all(self.root.join(RUNS).join(slot));
+                let _ = own_files::clear(&self.root.join(RUNS).join(slot));
             }
         }
     }

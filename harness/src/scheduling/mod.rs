@@ -12,6 +12,7 @@
 //! | `driver` | executes runs, and has one method for each phase of a campaign |
 //! | `read_outcome` | turns the files of a finished run into an immutable outcome |
 //! | `recorder` | appends outcomes to the journal, and decides which runs keep their files |
+//! | `started` | notes the start of each run, and checks the runs that a killed command has left |
 //! | `follow_ups` | plans experiments, repetitions and real-world checks for the findings |
 //! | `explanations` | shrinks and traces the findings after the last run |
 //! | `controls`, `accepted_scenarios` | run the negative controls, and the scenarios of accepted findings |
@@ -25,19 +26,22 @@ mod explanations;
 mod follow_ups;
 mod read_outcome;
 mod recorder;
+mod started;
 
 use report::trace::{Row, Trace};
+use serde::{Deserialize, Serialize};
 
 pub(crate) use self::accepted_scenarios::ScenarioTarget;
 pub(crate) use self::controls::ControlGroup;
 pub(crate) use self::driver::{DECIDING_MIN, Driver, EXPLAINING_MIN, GRACE};
 pub(crate) use self::follow_ups::{Deadlines, DueRepetition, FollowUps};
 pub(crate) use self::read_outcome::{FinishedRun, read_failures, read_outcome};
+pub(crate) use self::started::{dismiss, note_start};
 #[cfg(feature = "simulation")]
 pub(crate) use self::{follow_ups::CONFIRMATIONS, recorder::KEPT_RUNS};
 use crate::evaluation::{Campaign, Evaluation, RunStatus};
 use crate::executor::jobs::{EndedJob, Job};
-use crate::outcome::{GeneratedCase, Observations, RunOutcome, RunPurpose};
+use crate::outcome::{GeneratedCase, Observations, RunId, RunOutcome, RunPurpose};
 
 /// Chooses the runs of a campaign. A source can read all outcomes, but cannot change or hide one.
 pub(crate) trait RunSource {
@@ -53,6 +57,9 @@ pub(crate) trait RunSource {
     /// Tells the source about a run whose outcome was just recorded. Returns whether the source wants
     /// to keep the files of the run.
     fn learn(&mut self, ended: &EndedJob, feedback: &RunFeedback<'_>) -> anyhow::Result<bool>;
+
+    /// Prints the runs that the source has learnt of since the last call. They are on disk by now.
+    fn announce_runs(&mut self) {}
 
     /// The outcomes of runs that the source has executed in its own process since the last call.
     fn take_own_outcomes(&mut self) -> Vec<RunOutcome> {
@@ -82,8 +89,10 @@ pub(crate) struct PlannedRun {
 
 /// How to interpret a run. The source decides this before the run starts, and so without knowing the
 /// result.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct RunPlan {
+    /// The id that the outcome gets, once the run has started.
+    pub(crate) id: Option<RunId>,
     pub(crate) purpose: RunPurpose,
     pub(crate) required_faults: RequiredFaults,
     /// The options that a search chose for the run.
@@ -93,7 +102,8 @@ pub(crate) struct RunPlan {
 }
 
 /// The faults that must take effect, or else the run has tested nothing.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub(crate) enum RequiredFaults {
     #[default]
     All,

@@ -50,7 +50,7 @@ pub(crate) fn read_outcome(root: &Path, plan: RunPlan, run: &FinishedRun<'_>) ->
     let has_error =
         evidence.inconclusive.iter().any(|it| [HARNESS, USAGE].contains(&it.check.as_str()));
     let mut outcome = RunOutcome {
-        id: RunId::random(),
+        id: plan.id.unwrap_or_else(RunId::random),
         seed: run.spec.seed.unwrap_or_default(),
         is_sealed: run.spec.is_sealed(),
         was_cut_short: run.was_cut_short,

@@ -35,12 +35,12 @@ pub(super) struct Recorder {
     inconclusive_with_data: usize,
     /// The time up to which [`Campaign::seconds`] was counted. `None` before the first test.
     pub(super) clock: Option<Instant>,
-    /// Prints a text about new findings.
-    announce: fn(&str),
+    /// The text about new findings that is to be printed once they are saved.
+    pub(super) news: String,
 }
 
 impl Recorder {
-    pub(super) fn new(root: &Path, mut campaign: Campaign, announce: fn(&str)) -> Recorder {
+    pub(super) fn new(root: &Path, mut campaign: Campaign) -> Recorder {
         campaign.job = CiJob::current(root);
         campaign.journal.ran_out_of_disk = false;
         let with_files = campaign.journal.runs.iter().filter(|run| run.folder.is_some());
@@ -53,7 +53,7 @@ impl Recorder {
             next_evaluation: Instant::now(),
             inconclusive_with_data: 0,
             clock: None,
-            announce,
+            news: String::new(),
         }
     }
 
@@ -85,8 +85,11 @@ impl Recorder {
         }
         self.campaign.journal.runs.push(outcome.clone());
         self.outdated_from = Some(self.next_evaluation);
+        // A suite repeats every failed run, but only the repetitions of an example change a finding.
+        let is_further_repetition = matches!(outcome.purpose, RunPurpose::Repetition { of, .. }
+            if self.evaluation.findings.iter().all(|it| it.example.run.id != of));
         if shows_something_new
-            || outcome.purpose.is_follow_up()
+            || outcome.purpose.is_follow_up() && !is_further_repetition
             || self.campaign.journal.runs.len() <= SHORT_JOURNAL
         {
             self.evaluate();
@@ -162,21 +165,18 @@ impl Recorder {
         }
     }
 
-    /// Brings `evaluation` up to date, and announces the findings that have changed.
+    /// Brings `evaluation` up to date, and describes the findings that have changed in `news`.
     pub(super) fn evaluate(&mut self) {
         let began = Instant::now();
         let before = std::mem::replace(
             &mut self.evaluation,
             self.campaign.evaluate(&CampaignFacts::default()),
         );
-        let news = live_findings::describe_changes(
+        self.news += &live_findings::describe_changes(
             &before.findings,
             &self.evaluation.findings,
             &self.root,
         );
-        if !news.is_empty() {
-            (self.announce)(&news);
-        }
         self.outdated_from = None;
         self.next_evaluation = Instant::now() + began.elapsed() * EVALUATION_PAUSE_FACTOR;
     }
@@ -201,7 +201,7 @@ mod tests {
 
     #[test]
     fn only_the_first_runs_and_runs_with_something_new_keep_their_files() {
-        let mut recorder = Recorder::new("/nowhere".as_ref(), Campaign::default(), |_| {});
+        let mut recorder = Recorder::new("/nowhere".as_ref(), Campaign::default());
         let mut keeps =
             |fault, failures| recorder.record(outcome("a", &[fault], failures)).0.folder.is_some();
         assert_eq!([(); 4].map(|()| keeps("kill", &[LOST])), [true, true, true, false]);

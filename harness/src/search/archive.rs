@@ -4,15 +4,12 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::GROUP;
-use super::page::FUNCTIONS;
-use super::state::{self, FINDINGS, SKIPPED, State, verdict_words};
+use super::state::{State, verdict_words};
 use crate::evaluation::COMPARED_MAX;
 use crate::executor::archive::{ExportedCampaign, Pruned, Retention};
-use crate::executor::file_tree::{copy_file, entries};
-use crate::executor::folder::{CampaignFolder, CampaignFolders, INDEX};
-use crate::render::finding_page;
-use crate::run::records::find_runs::find_runs;
-use crate::scenario::Scenario;
+use crate::executor::exported;
+use crate::executor::folder::{CampaignFolder, CampaignFolders};
+use crate::run::records::own_files;
 
 /// A search in its folder.
 pub(super) struct StoredSearch {
@@ -43,26 +40,13 @@ pub(super) fn compare(state: &mut State, folder: &Path, nights: &CampaignFolders
         .compare(own.name(), earlier.iter().map(|it| (it.night.name(), &it.state.campaign)));
 }
 
-/// Whether a search writes the file that has this path below its folder.
-pub(crate) fn is_own(night: &CampaignFolder, file: &Path) -> bool {
-    let stem = file.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
-    // The plan of a simulated finding is named after its check and its seed.
-    let is_plan = || {
-        file.extension().is_some_and(|extension| extension == "toml")
-            && file.components().count() == 1
-            && stem.rsplit_once('-').is_some_and(|(_, number)| number.parse::<u64>().is_ok())
-            && Scenario::read(&night.path.join(file)).is_err()
+/// The fault plans of the store's simulation that the search in this folder has written.
+pub(super) fn plans(search: &Path) -> Vec<PathBuf> {
+    let files = own_files::of_campaign(search).into_iter().map(|file| file.path());
+    let is_plan = |file: &PathBuf| {
+        file.parent() == Some(search) && file.extension().is_some_and(|it| it == "toml")
     };
-    [state::FILE, FINDINGS, FUNCTIONS, SKIPPED].iter().any(|name| file == Path::new(name))
-        || finding_page::is_own(file)
-        || is_plan()
-}
-
-/// The plans of the simulated findings of the search in this folder.
-pub(super) fn plans(search: &Path) -> anyhow::Result<Vec<PathBuf>> {
-    let mut files = entries(search, std::fs::FileType::is_file)?;
-    files.retain(|file| file.extension().is_some_and(|extension| extension == "toml"));
-    Ok(files)
+    files.filter(is_plan).collect()
 }
 
 /// Removes the oldest searches of each system with its settings. A search keeps no valid runs, and
@@ -76,8 +60,7 @@ pub(crate) fn prune(nights: &CampaignFolders, retention: &Retention) -> anyhow::
         let count: &mut usize =
             counts.entry((state.system, state.adapter, state.settings)).or_default();
         *count += 1;
-        let is_removed =
-            *count > retention.keep.get() && pruned.remove(&night, |file| is_own(&night, file))?;
+        let is_removed = *count > retention.keep.get() && pruned.remove(&night)?;
         pruned.kept += usize::from(!is_removed);
     }
     Ok(pruned)
@@ -91,19 +74,11 @@ pub(crate) fn export(
 ) -> anyhow::Result<Vec<ExportedCampaign>> {
     let mut nights = Vec::new();
     for StoredSearch { night, state } in searches(folder.all()) {
-        let search = night.path.clone();
-        let mut files = plans(&search)?;
-
-        finding_page::export(&search, &site.campaign(night.name()).path)?;
-        files.retain(|file| is_own(&night, file.strip_prefix(&search).unwrap_or(file)));
-        files.extend([INDEX, FINDINGS, FUNCTIONS].map(|file| search.join(file)));
-        for file in files.iter().filter(|file| file.exists()) {
-            copy_file(file, &search, &site.campaign(night.name()).path)?;
-        }
+        exported::copy_pages(&night.path, &site.campaign(night.name()).path)?;
         let evaluation = state.evaluate();
         let runs = evaluation.linked_folders();
-        let kept = find_runs(&search);
-        let kept = kept.iter().filter_map(|run| run.strip_prefix(&search).ok()?.to_str());
+        let kept = state.campaign.journal.runs.iter().filter_map(|run| run.folder.as_deref());
+        let kept = kept.filter(|run| night.path.join(run).exists());
         nights.push(ExportedCampaign {
             name: night.name().to_owned(),
             age: night.age(),

@@ -41,6 +41,9 @@ pub(super) fn search(
     mut driver: Driver<'_>,
     setting: &Setting<'_>,
 ) -> anyhow::Result<Hunted> {
+    let was_unfinished = std::mem::replace(&mut hunt.state.is_unfinished, true);
+    driver.check_abandoned_runs(&mut hunt)?;
+    hunt.state.is_unfinished = was_unfinished;
     if setting.can_run {
         run_phases(&mut hunt, &mut driver, setting)?;
     }

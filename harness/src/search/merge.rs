@@ -14,6 +14,7 @@ use crate::executor::file_tree::copy_file;
 use crate::executor::folder::CampaignFolders;
 use crate::executor::shards::{Merged, MergedCampaign, Part};
 use crate::render::finding_page::FindingPages;
+use crate::run::records::own_files;
 
 /// Writes the state and the pages of `night`, with the runs of its findings.
 pub(crate) fn merge(
@@ -48,7 +49,8 @@ pub(crate) fn merge(
             .flat_map(|it| &it.entries)
             .map(|it| EntryReport::new(it, it.mismatch(&state.system, &fixed)));
         state.campaign.journal.entry_reports.extend(reports);
-        for plan in plans(&part.folder)? {
+        for plan in plans(&part.folder) {
+            own_files::add(night, plan.strip_prefix(&part.folder)?)?;
             copy_file(&plan, &part.folder, night)?;
         }
         match &mut whole {

@@ -3,7 +3,7 @@
 //! A system that does not start, or does not work in a sealed world, would otherwise fail in every
 //! run, and its failures there would look like findings.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use nemesis::fault::fault_kind;
@@ -19,6 +19,7 @@ use super::trial::INTERVAL_MIN;
 
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::RUNS;
+use crate::executor::jobs::Job;
 use crate::executor::machine::Machine;
 use crate::executor::pool::{ChildRun, Pool, Request};
 
@@ -31,7 +32,7 @@ use crate::run::random_seed;
 use crate::run::sealed_world::repetition;
 use crate::run::spec::SpareClients;
 use crate::run::{RunSpec, World};
-use crate::scheduling::{FinishedRun, RunPlan, read_outcome};
+use crate::scheduling::{FinishedRun, RunPlan, dismiss, note_start, read_outcome};
 use crate::usage::BadUsage;
 
 const TIME_LIMIT: Duration = Duration::from_secs(2);
@@ -116,6 +117,7 @@ pub(super) fn run(
         return Ok(Vec::new());
     };
     if !first.works {
+        dismiss(&first.slot)?;
         let reason = &first.summary;
         let message = format!(
             "the system does not work in a short {world} run without faults: {reason}\n\
@@ -133,6 +135,7 @@ pub(super) fn run(
         return Ok(first.found);
     };
     if sealed.is_spoilt_by_its_world(&first) {
+        dismiss(&sealed.slot)?;
         let reason = &sealed.summary;
         output::note(&format!(
             "the system does not work under simulation, so all runs are real: {reason}\n\
@@ -171,13 +174,14 @@ struct Attempt {
     has_met_limits: bool,
     summary: String,
     command: String,
-
+    /// The folder of the run's process.
+    slot: PathBuf,
     /// The outcome of the run, if the run has failed.
     found: Vec<RunOutcome>,
 }
 
 impl Attempt {
-    fn new(command: String, run: &ChildRun) -> Attempt {
+    fn new(command: String, slot: PathBuf, run: &ChildRun) -> Attempt {
         let evidence = run.evidence_of_history(FaultEffects::Optional);
         let is_made = run.results.is_some() && run.exit != Exit::HarnessFailure;
         let results = run.results.as_ref();
@@ -193,6 +197,7 @@ impl Attempt {
                 |results| report::shown::line(&results.summary),
             ),
             command,
+            slot,
             has_met_limits: run.folder.as_deref().is_some_and(repetition::has_met_limits),
 
             found: Vec::new(),
@@ -232,7 +237,12 @@ fn attempt(
     let seed = random_seed();
     let spec = spec(plan, &trial).seed(seed);
     let command = spec.shell_command()?;
-    let out = root.join(RUNS).join(format!("preflight-{world}-{seed}"));
+    let name = format!("preflight-{world}-{seed}");
+    let mut job = Job::new(&name, spec.clone(), seed, name.clone());
+    let generated = Some(trial.clone());
+    let run_plan = RunPlan { purpose: RunPurpose::Preflight, generated, ..RunPlan::default() };
+    let run_plan = note_start(root, &mut job, run_plan)?;
+    let out = root.join(RUNS).join(job.slot);
 
     let mut deadline = timeout.map(|timeout| Instant::now() + timeout);
     let mut pool = Pool::new(runs, 1);
@@ -258,15 +268,10 @@ fn attempt(
     if timeout.is_none() {
         measured.preflight_cpu = Some(run.cpu);
     }
-    let mut attempt = Attempt::new(command, &run);
+    let mut attempt = Attempt::new(command, out, &run);
     // Services without assertions can still crash.
     attempt.works |= plan.space.description.has_own_load() && attempt.is_made;
     if !attempt.evidence.failures.is_empty() {
-        let plan = RunPlan {
-            purpose: RunPurpose::Preflight,
-            generated: Some(trial),
-            ..RunPlan::default()
-        };
         let finished = FinishedRun {
             spec: &spec,
             child: &run,
@@ -274,13 +279,15 @@ fn attempt(
             error: "",
             was_cut_short: false,
         };
-        attempt.found.push(read_outcome(root, plan, &finished));
+        attempt.found.push(read_outcome(root, run_plan, &finished));
     }
     if let Some(timeout) = timeout.filter(|_| deadline.is_none()) {
         attempt.summary = format!("a short run did not end within {} s", timeout.as_secs());
     }
     if attempt.evidence.exit() == Exit::Valid {
         run.remove();
+    } else if attempt.found.is_empty() && run.results.is_some() {
+        dismiss(&attempt.slot)?;
     }
     Ok(Some(attempt)
         .filter(|attempt| !pool.is_stopped() || attempt.works && !attempt.found.is_empty()))

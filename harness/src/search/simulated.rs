@@ -12,6 +12,7 @@ use super::source::Hunt;
 use crate::failure::{Evidence, Signature};
 use crate::outcome::{RunFailure, RunId, RunOutcome, RunPurpose};
 use crate::render::portable_command;
+use crate::run::records::own_files;
 use crate::scheduling::{CONFIRMATIONS, KEPT_RUNS};
 use crate::simulation::{self, Found};
 
@@ -35,7 +36,7 @@ pub(super) fn beside(
     );
     let has_ended = AtomicBool::new(false);
     let mut simulate = || -> anyhow::Result<()> {
-        let mut retries = origin.map(super::archive::plans).transpose()?.unwrap_or_default();
+        let mut retries = origin.map(super::archive::plans).unwrap_or_default();
         let mut search = simulation::Search::new(seed, bug);
         while !has_ended.load(Ordering::Relaxed) {
             let found =
@@ -103,9 +104,12 @@ fn outcomes(
     }
     if count <= KEPT_RUNS as u64 {
         // A full disk must not hide the violation.
-        let lost =
-            |error| format!("# the fault plan could not be saved: {}", output::chain(&error));
-        outcome.command = found.write(folder).unwrap_or_else(lost);
+        let write = || -> anyhow::Result<String> {
+            let (path, command) = found.write(folder)?;
+            own_files::add(folder, path.strip_prefix(folder)?).map(|()| command)
+        };
+        let lost = |error| format!("# the fault plan could not be saved: {error:#}");
+        outcome.command = write().unwrap_or_else(lost);
     }
     outcome.failures.push(failure);
     [vec![outcome], repetitions].concat()

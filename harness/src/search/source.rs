@@ -28,6 +28,7 @@ use crate::executor::shards::ShardRun;
 use crate::failure::START;
 use crate::grouping::group_failures;
 use crate::outcome::RunOutcome;
+use crate::run::records::own_files;
 use crate::run::{World, detection, sealed_world};
 use crate::scheduling::{Deadlines, FollowUps, PlannedRun, RunFeedback, RunSource};
 
@@ -150,7 +151,8 @@ impl RunSource for Hunt<'_> {
         self.shard.iter().try_for_each(|shard| shard.save(false))?;
         let ordinary = &self.state.corpus.function_coverage.ordinary;
         if !ordinary.is_empty() {
-            files::write_json(self.search.skipped.insert(self.folder.join(SKIPPED)), ordinary)?;
+            let path = own_files::claim(self.folder.join(SKIPPED))?;
+            files::write_json(self.search.skipped.insert(path), ordinary)?;
         }
         // The machine of a shard may vanish at any time, so a shard saves as often as it can afford.
         let interval = if self.shard.is_some() { Duration::ZERO } else { SAVE_INTERVAL };

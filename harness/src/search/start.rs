@@ -121,15 +121,21 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
     state.campaign.request.expected = expected;
     let folder = existing.map_or_else(|| home.create().map(|night| night.path), Ok)?;
     let _lock = lock.map_or_else(|| FolderLock::take(&folder), Ok)?;
-    if shard.is_some() && state.campaign.journal.runs.is_empty() {
-        state.write(&folder, &state.evaluate())?;
+    // From here on a search can be continued, whenever it is killed.
+    if state.campaign.journal.runs.is_empty() {
+        state.write_unfinished(&folder)?;
     }
     let shard = shard.map(|shard| ShardRun::resume_or_begin(&folder, shard)).transpose()?;
     let runs = ChildRuns::prepare()?;
-    let mut driver = Driver::new(&runs, &folder, state.campaign.clone(), status::print);
+    let mut driver = Driver::new(&runs, &folder, state.campaign.clone(), status::print)?;
     // The descriptions of built-in systems state what these runs would show.
     if can_run && subject.adapter.is_some() {
         driver.record(preflight::run(&runs, &folder, &mut plan, &mut state.corpus.measured)?);
+        driver.write_finding_pages(&|_| Vec::new())?;
+        driver.save_with(|campaign, _| {
+            state.campaign.clone_from(campaign);
+            state.write_unfinished(&folder)
+        })?;
     }
     if can_run && !spec.budget.is_zero() && spec.cpu_budget.is_none() {
         let world = plan.world.unwrap_or(World::Real);

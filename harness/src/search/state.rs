@@ -14,6 +14,7 @@ use super::scope::Scope;
 use crate::evaluation::released::{CampaignJson, FindingJson};
 use crate::evaluation::{Campaign, CampaignFacts, Evaluation, RunCounts};
 use crate::executor::shards::Merged;
+use crate::run::records::own_files::claim;
 use crate::usage::BadUsage;
 
 pub(super) const FILE: &str = "hunt.json";
@@ -210,18 +211,22 @@ impl State {
         Ok(state)
     }
 
-    pub(super) fn write(
-        &self,
-        folder: &Path,
-        evaluation: &Evaluation,
-    ) -> Result<(), files::WriteError> {
+    /// Writes the state of a command that has not begun its search yet.
+    pub(super) fn write_unfinished(&mut self, folder: &Path) -> anyhow::Result<()> {
+        let was_unfinished = std::mem::replace(&mut self.is_unfinished, true);
+        let written = self.write(folder, &self.evaluate());
+        self.is_unfinished = was_unfinished;
+        written
+    }
+
+    pub(super) fn write(&self, folder: &Path, evaluation: &Evaluation) -> anyhow::Result<()> {
         let findings = &self.findings_as_json(evaluation);
         let (seconds, counts) = (self.campaign.seconds, &evaluation.counts);
         files::write_json(
-            &folder.join(FILE),
+            &claim(folder.join(FILE))?,
             &HuntJson { state: self, seconds, counts, findings },
         )?;
-        files::write_json(&folder.join(FINDINGS), findings)
+        Ok(files::write_json(&claim(folder.join(FINDINGS))?, findings)?)
     }
 
     /// The time of the last run that showed something new, in seconds.

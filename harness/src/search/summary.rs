@@ -9,6 +9,7 @@ use super::state::{State, verdict_words};
 use super::{page, untried};
 use crate::evaluation::{Evaluation, Note};
 use crate::executor::folder::{INDEX, JUNIT};
+use crate::run::records::own_files::claim;
 
 /// Writes `hunt.json` and `index.html`, so that an interrupted search loses only its last runs.
 pub(super) fn save(state: &State, folder: &Path, has_ended: bool) -> anyhow::Result<Evaluation> {
@@ -16,10 +17,13 @@ pub(super) fn save(state: &State, folder: &Path, has_ended: bool) -> anyhow::Res
     state.write(folder, &evaluation)?;
     let coverage = &state.corpus.function_coverage;
     if has_ended && coverage.totals().is_some() {
-        files::write_atomically(&folder.join(page::FUNCTIONS), coverage.listing().as_bytes())?;
+        files::write_atomically(
+            &claim(folder.join(page::FUNCTIONS))?,
+            coverage.listing().as_bytes(),
+        )?;
     }
     files::write_atomically(
-        &folder.join(INDEX),
+        &claim(folder.join(INDEX))?,
         page::render(state, &evaluation, has_ended).as_bytes(),
     )?;
     Ok(evaluation)
@@ -31,7 +35,10 @@ pub(super) fn publish(state: &State, folder: &Path) -> anyhow::Result<(Evaluatio
     let mut tests = Report::new("hunt");
     tests.add_test_suite(evaluation.search_tests(&state.system, state.campaign.seconds));
     tests.add_test_suites(state.merged.iter().map(|_| evaluation.shard_tests()));
-    files::write_atomically(&folder.join(JUNIT), report::junit::serialize(tests)?.as_bytes())?;
+    files::write_atomically(
+        &claim(folder.join(JUNIT))?,
+        report::junit::serialize(tests)?.as_bytes(),
+    )?;
     if evaluation.counts.runs > 0 && evaluation.failing_findings().next().is_none() {
         let untried = untried::sentences(state, &evaluation, &state.gaps());
         evaluation.notes.push(Note::new("not tried", "Not tried", untried));

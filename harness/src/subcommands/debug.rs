@@ -17,10 +17,10 @@ use sealed::FixedPlaces;
 use sealed::halt::{HALTED, Halt, Halted};
 
 use crate::executor::child_runs::ChildRuns;
-use crate::executor::file_tree::empty_folder;
 use crate::executor::folder::FolderLock;
 use crate::executor::pool::{Pool, Request};
 use crate::explain::rerun;
+use crate::run::records::own_files;
 use crate::run::sealed_world::kept_files;
 use crate::run::sealed_world::{self, repetition};
 use crate::usage::{self, BadUsage};
@@ -86,7 +86,7 @@ pub(crate) fn run(args: &DebugArgs) -> anyhow::Result<Tally> {
     let out = args.run.join("debug");
     let _lock = FolderLock::create(&out)?;
     let replay = out.join("replay");
-    empty_folder(&replay)?;
+    own_files::clear(&replay)?;
     let request = Request::new(again.halt(halt), &replay);
     let runs = ChildRuns::prepare()?;
     let mut pool = Pool::new(&runs, 1);
@@ -114,7 +114,7 @@ pub(crate) fn run(args: &DebugArgs) -> anyhow::Result<Tally> {
     pool.signal(Signal::SIGKILL);
     pool.cancel(Signal::SIGKILL)?;
     // Only the files of a replay that was cut short are there.
-    let _ = fs::remove_dir_all(&out);
+    let _ = own_files::clear(&out);
     tally
 }
 

@@ -17,6 +17,7 @@ use crate::executor::shards::{
     FailedStart, MERGED, Merged, MergedCampaign, Part, SHARD, ShardRecord,
 };
 use crate::run::process::relative_paths;
+use crate::run::records::own_files;
 use crate::suites::regressions::RegressionArgs;
 use crate::usage::BadUsage;
 use crate::{search, suites};
@@ -150,7 +151,7 @@ fn merge_round(
         // The shards are unchanged, and a folder that stays behind must not hide the first error.
         let _ = remove_folder(&night.path);
     })?;
-    files::write_json(&night.path.join(MERGED), &merged)?;
+    files::write_json(&own_files::claim(night.path.join(MERGED))?, &merged)?;
     relative_paths::print(&format!(
         "{}: {}{}\n{text}index       {}\n",
         output::one_line(group),

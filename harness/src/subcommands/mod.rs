@@ -10,6 +10,7 @@ pub(crate) mod debug;
 pub(crate) mod describe;
 pub(crate) mod doctor;
 pub(crate) mod exec;
+pub(crate) mod export;
 pub(crate) mod hunt;
 pub(crate) mod init;
 pub(crate) mod list;

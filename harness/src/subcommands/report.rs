@@ -4,10 +4,10 @@ use std::path::PathBuf;
 
 use platform::output;
 use report::exit_code::Tally;
-use report::recorded_run::RecordedRun;
 use report::terminal;
 
 use crate::run::judging;
+use crate::run::records::cut_off;
 
 /// Options of `report`.
 #[derive(Debug, clap::Args)]
@@ -17,7 +17,7 @@ pub(crate) struct ReportArgs {
 }
 
 pub(crate) fn run(ReportArgs { run: folder }: &ReportArgs) -> anyhow::Result<Tally> {
-    let run = RecordedRun::read(folder)?;
+    let run = cut_off::read(folder)?;
     let judged = judging::judge_recorded(folder, &run)?;
     if let Some(line) = run.truncated {
         output::note(&format!("history.jsonl: line {line} is truncated and was left out"));

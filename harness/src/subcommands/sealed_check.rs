@@ -14,11 +14,11 @@ use report::exit_code::{Exit, Tally};
 use report::words;
 
 use crate::executor::child_runs::ChildRuns;
-use crate::executor::file_tree::empty_folder;
 use crate::executor::folder::FolderLock;
 use crate::executor::pool::{Pool, Request, cores};
 use crate::failure::FaultEffects;
 use crate::run::prepare::subject::Subject;
+use crate::run::records::own_files;
 use crate::run::sealed_world::repetition;
 use crate::run::{RunSpec, World};
 use crate::usage::{BadUsage, duration};
@@ -135,7 +135,7 @@ pub(crate) fn run(args: &SealedCheckArgs) -> anyhow::Result<Tally> {
         let _lock = FolderLock::create(&out)?;
         let folders = [out.join("first"), out.join("second")];
         for folder in &folders {
-            empty_folder(folder)?;
+            own_files::clear(folder)?;
             pool.start((), Request::new(spec.clone(), folder))?;
         }
         let mut outcomes = Vec::new();
@@ -204,7 +204,7 @@ fn spec(args: &SealedCheckArgs, subject: Option<&Subject>, seed: u64) -> Result<
 /// Runs that are the same need no folder.
 fn remove(folder: &Path) {
     // The user may delete what cannot be deleted here.
-    let _ = std::fs::remove_dir_all(folder);
+    let _ = own_files::clear(folder);
 }
 
 #[cfg(test)]

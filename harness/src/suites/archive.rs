@@ -5,17 +5,18 @@ use std::path::{Path, PathBuf};
 
 use report::exit_code::Exit;
 
-use super::files::{RECORD, records};
+use super::files::records;
 use super::record::{NightRecord, Record};
 use super::sample_report;
 use crate::comparison::RunGroup;
 use crate::comparison::nights::NightFigures;
 use crate::evaluation::ItemKind;
 use crate::executor::archive::{ExportedCampaign, Pruned, Retention};
-use crate::executor::file_tree::{copy_file, create_folder, is_below, remove_folder};
+use crate::executor::exported::copy_pages;
+use crate::executor::file_tree::{copy_file, create_folder, is_below};
 use crate::executor::folder::{CampaignFolder, CampaignFolders, FolderLock, RUNS};
 use crate::executor::run_record::RunRecord;
-use crate::render::finding_page;
+use crate::run::records::own_files;
 
 /// Removes the oldest nights, and the valid runs of all but the newest ones. Folders that the user
 /// has named stay as they are.
@@ -26,12 +27,7 @@ pub(crate) fn prune(nights: &CampaignFolders, retention: &Retention) -> anyhow::
         let night = nights.campaign(&name);
         if night.is_dated() && record.suite == nights.group() {
             let age = pruned.kept;
-            if age >= retention.keep.get()
-                && pruned.remove(&night, |file| {
-                    [RECORD, sample_report::FILE].map(Path::new).contains(&file)
-                        || finding_page::is_own(file)
-                })?
-            {
+            if age >= retention.keep.get() && pruned.remove(&night)? {
                 continue;
             }
             pruned.kept += 1;
@@ -53,7 +49,9 @@ fn remove_valid_runs(night: &CampaignFolder, record: &mut Record) -> anyhow::Res
     let Ok(_lock) = FolderLock::take(&night.path) else { return Ok(0) };
     let valid = take_valid_folders(record);
     let slots: Vec<PathBuf> = valid.iter().filter_map(|run| slot_of(run)).collect();
-    slots.iter().try_for_each(|slot| remove_folder(&night.path.join(slot)))?;
+    for slot in slots.iter().map(|slot| night.path.join(slot)).filter(|it| !it.is_symlink()) {
+        own_files::remove(&slot, &own_files::below(&slot))?;
+    }
     if !valid.is_empty() {
         record.save(night)?;
     }
@@ -71,9 +69,9 @@ pub(crate) fn export(
     for NightRecord { name, record } in &mut records {
         take_valid_folders(record);
         create_folder(&site.campaign(name).path)?;
-        finding_page::export(&folder.campaign(name).path, &site.campaign(name).path)?;
+        copy_pages(&folder.campaign(name).path, &site.campaign(name).path)?;
         let sample = folder.campaign(name).path.join(sample_report::FILE);
-        record.sample_report.take_if(|_| has_sample || !sample.is_file());
+        record.sample_report.take_if(|_| has_sample || !sample.is_file() || sample.is_symlink());
         if record.sample_report.is_some() {
             copy_file(&sample, folder.path(), site.path())?;
             has_sample = true;

@@ -13,6 +13,7 @@ use crate::executor::folder::{CampaignFolder, CampaignFolders, INDEX, JUNIT};
 use crate::executor::run_record::RunRecord;
 
 use crate::evaluation::Evaluation;
+use crate::run::records::own_files::claim;
 
 pub(super) const RECORD: &str = "record.json";
 
@@ -26,8 +27,8 @@ impl Record {
     }
 
     /// Writes the record atomically.
-    pub(super) fn save(&self, night: &CampaignFolder) -> Result<(), files::WriteError> {
-        files::write_json(&night.path.join(RECORD), self)
+    pub(super) fn save(&self, night: &CampaignFolder) -> anyhow::Result<()> {
+        Ok(files::write_json(&claim(night.path.join(RECORD))?, self)?)
     }
 
     /// Adds a run that has ended, and the figures in its files.
@@ -66,11 +67,12 @@ impl Record {
             history.iter().map(|it| (it.name.as_str(), &it.record.campaign)),
         );
         self.sample_report = sample_report::keep(self, night)?;
-        self.save(night)?;
         self.write_trends(nights, night, earlier)?;
         self.write_pages(nights, night, earlier)?;
         let evaluation = self.evaluate();
         self.summary(&evaluation, &night.path).publish(&night.path)?;
+        // The record comes last: a command that is killed before it has a result must be continued.
+        self.save(night)?;
         Ok(evaluation)
     }
 
@@ -96,14 +98,20 @@ impl Record {
         night: &CampaignFolder,
         earlier: &[NightRecord],
     ) -> anyhow::Result<()> {
-        files::write_atomically(&night.path.join(INDEX), index::render(self, earlier).as_bytes())?;
+        files::write_atomically(
+            &claim(night.path.join(INDEX))?,
+            index::render(self, earlier).as_bytes(),
+        )?;
         let earlier = earlier.iter().map(|night| (night.name.as_str(), &night.record));
         let page = index::render_suite_runs(
             &self.suite,
             [(night.name(), self)].into_iter().chain(earlier),
         );
         files::write_atomically(&nights.path().join(INDEX), page.as_bytes())?;
-        Ok(files::write_atomically(&night.path.join(JUNIT), junit::render(self)?.as_bytes())?)
+        Ok(files::write_atomically(
+            &claim(night.path.join(JUNIT))?,
+            junit::render(self)?.as_bytes(),
+        )?)
     }
 }
 

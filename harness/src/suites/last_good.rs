@@ -16,10 +16,13 @@ use crate::comparison::turns::{PAIRS_MAX, Turns};
 use crate::evaluation::{Item, Note};
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::RUNS;
+use crate::executor::jobs::Job;
 use crate::executor::node_data;
 use crate::executor::pool::{ChildRun, Pool, Request};
+use crate::outcome::RunPurpose;
 use crate::render::portable_command;
 use crate::run::RunSpec;
+use crate::scheduling::{RunPlan, note_start};
 use crate::usage::BadUsage;
 
 const NEW_BASELINE: &str = "if the last good version is the one that fails, run the suite once \
@@ -123,7 +126,14 @@ impl LastGood {
             // A machine that becomes ever slower must not favour one side.
             for side in [pair % 2, 1 - pair % 2] {
                 let (version, spec) = &sides[side];
-                let out = night.join(RUNS).join(format!("{}-turn-{side}", job.slot));
+                let slot = format!("{}-turn-{side}", job.slot);
+                let mut turn = Job::new(&slot, spec.clone(), job.seed, slot.clone());
+                // A suite that is continued takes its turns anew, and must still know of a failed turn.
+                if side == 1 {
+                    let plan = RunPlan { purpose: RunPurpose::Preflight, ..RunPlan::default() };
+                    note_start(night, &mut turn, plan)?;
+                }
+                let out = night.join(RUNS).join(turn.slot);
                 let Some(run) = Pool::new(runs, 1).one((), Request::new(spec.clone(), &out))?
                 else {
                     return Ok(turns);
@@ -168,8 +178,9 @@ fn reason(run: &ChildRun) -> String {
 /// For each fault-free case of a night, whether the case passed: some run was valid or had only accepted
 /// failures, and no run had another failure. `None` for a case that did not run.
 pub(super) fn fault_free_cases(record: &Record) -> impl Iterator<Item = Option<bool>> {
-    let has_passed = |case: &CaseRecord| {
-        let runs = || record.runs_of(&case.id);
+    let by_case = record.by_case();
+    let has_passed = move |case: &CaseRecord| {
+        let runs = || by_case.get(case.id.as_str()).into_iter().flatten();
         let has_failed = runs().any(|run| {
             run.accepted.is_none() && matches!(run.exit(), Exit::Invalid | Exit::NotRecovered)
         });

@@ -203,6 +203,7 @@ impl Selection {
         let mut source = RunningSuite {
             rounds: Rounds::new(cases.clone(), record.seed),
             first: Some(failed_seeds(&cases, if retries { history } else { &[] })),
+            announced: record.runs.len(),
             record,
             cases: &suite.cases,
             systems: &systems,
@@ -211,6 +212,7 @@ impl Selection {
             home: &home,
             earlier: &earlier,
             shard: shard.as_ref(),
+            next_save: Instant::now(),
         };
         let runs = ChildRuns::prepare()?;
         run_phases(&runs, &mut source, spec, &accepted, limits)?;
@@ -241,9 +243,10 @@ fn run_phases(
     limits: JobLimits,
 ) -> anyhow::Result<()> {
     let RunningSuite { cases, systems, night, .. } = *source;
-    let mut driver = Driver::new(runs, &night.path, source.record.campaign.clone(), |_| {});
+    let mut driver = Driver::new(runs, &night.path, source.record.campaign.clone(), |_| {})?;
     driver.jobs = limits.jobs;
     driver.allow_experiments(systems.baselines(cases));
+    driver.check_abandoned_runs(source)?;
     let began = Instant::now();
     driver.run(source, limits)?;
     driver.retry_inconclusive(source, false)?;
@@ -299,7 +302,8 @@ fn open(
     let continued = newest.filter(|position| {
         let newest = &earlier[*position].record;
         !is_fresh
-            && newest.finished.is_none()
+            // A shard may have been killed between its record and `shard.json`.
+            && (newest.finished.is_none() || spec.shard.shard.is_some())
             && newest.cases == cases
             // The runs of another commit say nothing about this one.
             && newest.commit == current_commit()

@@ -1,4 +1,4 @@
-//! `record.json`: the progress of a suite. It is written after every run.
+//! `record.json`: the progress of a suite. It is written again as runs end.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -13,10 +13,11 @@ use super::regressions::Changes;
 use crate::acceptance::EntryReport;
 use crate::comparison::case_figures::CaseFigures;
 use crate::comparison::series::{Kind, SAMPLES_MIN};
-use crate::evaluation::{Campaign, CampaignFacts, Evaluation, Item, ItemKind, Note};
+use crate::evaluation::{Campaign, CampaignFacts, Evaluation, ItemKind, Note};
 use crate::executor::run_record::RunRecord;
 use crate::executor::shards::Merged;
 use crate::failure::{Evidence, Signature};
+use crate::grouping::Occurrence;
 use crate::render::markdown::JobSummary;
 
 /// Version of `record.json`.
@@ -143,7 +144,7 @@ impl Record {
     /// Stores `campaign`, and copies its `evaluation` to the released fields of the record.
     pub(super) fn set_campaign(&mut self, campaign: Campaign, evaluation: &Evaluation) {
         self.entries = EntryReport::without_duplicates(&campaign.journal.entry_reports);
-        mark_accepted(&mut self.runs, evaluation);
+        mark_accepted(&mut self.runs, &evaluation.suppressed);
         self.campaign = campaign;
     }
 
@@ -310,10 +311,10 @@ impl Record {
     }
 }
 
-/// Shows in the record of each run which of its failures `evaluation` has found to be accepted.
-pub(super) fn mark_accepted(runs: &mut [RunRecord], evaluation: &Evaluation) {
+/// Shows in the record of each run which of its failures are among the accepted `occurrences`.
+pub(super) fn mark_accepted(runs: &mut [RunRecord], occurrences: &[Occurrence]) {
     let mut labels: BTreeMap<(&Evidence, &Signature), String> = BTreeMap::new();
-    for occurrence in &evaluation.suppressed {
+    for occurrence in occurrences.iter().filter(|it| it.accepted.is_some()) {
         let label = occurrence.accepted.iter().map(ToString::to_string).collect::<String>();
         labels.extend(
             occurrence.signatures().map(|it| ((&occurrence.run.evidence, it), label.clone())),
@@ -331,26 +332,6 @@ pub(super) fn mark_accepted(runs: &mut [RunRecord], evaluation: &Evaluation) {
         run.violation = run.remaining.first().map(ToString::to_string);
         run.accepted = run.struck_by.first().filter(|_| run.remaining.is_empty()).cloned();
     }
-}
-
-/// The failing items in which a run has a part.
-pub(super) fn items_of<'a>(run: &RunRecord, evaluation: &'a Evaluation) -> Vec<&'a Item> {
-    let has_part = |item: &&Item| match item.kind {
-        ItemKind::Inconclusive => {
-            item.cases.contains(&run.case) && run.exit() != Exit::Valid && run.remaining.is_empty()
-        }
-        // The first releases stored no failures for a run.
-        ItemKind::Finding(_) if run.evidence.is_none() => {
-            item.cases.contains(&run.case)
-                && run.accepted.is_none()
-                && matches!(run.exit(), Exit::Invalid | Exit::NotRecovered)
-        }
-        _ => run
-            .remaining
-            .iter()
-            .any(|seen| item.failures.iter().any(|it| it.in_any_workload().names(seen))),
-    };
-    evaluation.failing_items().filter(has_part).collect()
 }
 
 #[cfg(test)]

@@ -4,8 +4,8 @@ use report::exit_code::Exit;
 use report::files;
 
 use super::record::Record;
-use crate::executor::file_tree::create_folder;
 use crate::executor::folder::CampaignFolder;
+use crate::run::records::own_files::claim;
 
 /// Its path in the folder of a night.
 pub(super) const FILE: &str = "sample/report.html";
@@ -16,8 +16,7 @@ pub(super) fn keep(record: &Record, night: &CampaignFolder) -> anyhow::Result<Op
     let Some(run) = valid.max_by_key(|run| run.faults_installed) else { return Ok(None) };
     let folder = night.path.join(run.folder.as_deref().unwrap_or_default());
     let Ok(page) = std::fs::read_to_string(folder.join("report.html")) else { return Ok(None) };
-    let path = night.path.join(FILE);
-    path.parent().map(create_folder).transpose()?;
+    let path = claim(night.path.join(FILE))?;
     files::write_atomically(&path, without_file_links(&page).as_bytes())?;
     Ok(Some(format!("{}, seed {}", run.case, run.seed)))
 }

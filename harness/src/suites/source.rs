@@ -1,6 +1,7 @@
 //! A suite as a [`RunSource`]: hands out its cases in rounds, and keeps a record of every run.
 
-use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Instant;
 
 use super::definition::Case;
 use super::record::{NightRecord, Record};
@@ -11,14 +12,23 @@ use crate::executor::folder::{CampaignFolder, CampaignFolders};
 use crate::executor::jobs::{EndedJob, Job};
 use crate::executor::run_record::RunRecord;
 use crate::executor::shards::ShardRun;
-use crate::outcome::RunPurpose;
+use crate::grouping::Occurrence;
+use crate::outcome::{RunOutcome, RunPurpose};
 use crate::render::portable_command;
 use crate::run::combined;
 use crate::scheduling::{FollowUps, PlannedRun, RunFeedback, RunSource};
 
+/// Up to this number of runs, a suite writes its record and its pages after every run.
+const SHORT_SUITE: usize = 100;
+/// A longer suite waits for this multiple of the time that the last writing took. Otherwise the total time
+/// for writing would grow with the square of the number of runs.
+const SAVE_PAUSE_FACTOR: u32 = 20;
+
 /// A suite that is running.
 pub(super) struct RunningSuite<'a> {
     pub(super) record: Record,
+    /// Number of the record's runs that have been printed.
+    pub(super) announced: usize,
     pub(super) cases: &'a [Case],
     pub(super) systems: &'a Systems,
     pub(super) rounds: Rounds,
@@ -31,23 +41,16 @@ pub(super) struct RunningSuite<'a> {
     pub(super) home: &'a CampaignFolders,
     pub(super) earlier: &'a [NightRecord],
     pub(super) shard: Option<&'a ShardRun>,
+    pub(super) next_save: Instant,
 }
 
 impl RunningSuite<'_> {
-    /// Removes the jobs that ran before the suite was interrupted. A second run would overwrite the folder.
-    fn without_finished(&self, mut jobs: Vec<Job>) -> Vec<Job> {
-        let finished =
-            BTreeSet::from_iter(self.record.runs.iter().map(|run| (run.case.as_str(), run.seed)));
-        jobs.retain(|job| !finished.contains(&(job.name.as_str(), job.seed)));
-        jobs
-    }
-
     /// The jobs of the next round that is not yet finished, for one `case` or for all cases.
     fn next_round(&mut self, case: Option<&str>) -> Vec<Job> {
         loop {
             let round = self.rounds.next_round(case);
             let has_cases = !round.is_empty();
-            let due = self.without_finished(round);
+            let due = self.rounds.without_finished(round, &self.record.runs);
             if !has_cases || !due.is_empty() {
                 return due;
             }
@@ -68,7 +71,7 @@ impl RunningSuite<'_> {
 impl RunSource for RunningSuite<'_> {
     fn next(&mut self, _: &Evaluation, _: &mut FollowUps) -> Vec<PlannedRun> {
         let first = self.first.take().map(|first| [first, self.rounds.next_round(None)].concat());
-        let first = self.without_finished(first.unwrap_or_default());
+        let first = self.rounds.without_finished(first.unwrap_or_default(), &self.record.runs);
         let jobs = if first.is_empty() && self.has_budget { self.next_round(None) } else { first };
         jobs.into_iter().map(|job| self.planned(job)).collect()
     }
@@ -87,16 +90,29 @@ impl RunSource for RunningSuite<'_> {
         run.evidence = run.evidence.map(|_| feedback.outcome.evidence.clone());
         run.portable_command =
             Some(portable_command::relative(&run.command)).filter(|it| *it != run.command);
-        super::record::mark_accepted(std::slice::from_mut(&mut run), feedback.evaluation);
-        run.announce();
+        let outcome = Arc::new(RunOutcome::clone(feedback.outcome));
+        let occurrences = Occurrence::all_of(&outcome, &self.record.campaign.accepted);
+        super::record::mark_accepted(std::slice::from_mut(&mut run), &occurrences);
         self.record.add_run(self.night, run);
         Ok(true)
     }
 
+    fn announce_runs(&mut self) {
+        let from = std::mem::replace(&mut self.announced, self.record.runs.len());
+        self.record.runs[from..].iter().for_each(RunRecord::announce);
+    }
+
+    fn is_save_due(&self) -> bool {
+        self.record.runs.len() <= SHORT_SUITE || Instant::now() >= self.next_save
+    }
+
     fn save(&mut self, campaign: &Campaign, evaluation: &Evaluation) -> anyhow::Result<()> {
+        let began = Instant::now();
         self.record.set_campaign(campaign.clone(), evaluation);
         self.record.save(self.night)?;
         self.shard.iter().try_for_each(|shard| shard.save(false))?;
-        self.record.write_pages(self.home, self.night, self.earlier)
+        self.record.write_pages(self.home, self.night, self.earlier)?;
+        self.next_save = Instant::now() + began.elapsed() * SAVE_PAUSE_FACTOR;
+        Ok(())
     }
 }

@@ -4,6 +4,7 @@ import ctypes
 import itertools
 import json
 import os
+import pathlib
 import signal
 import socket
 import sys
@@ -12,6 +13,7 @@ from typing import Any, TextIO
 
 Object = dict[str, Any]
 READS = itertools.count()
+HERE = pathlib.Path(__file__).parent
 
 
 def serve(ip: str, port: str, data: str, switch: str) -> None:
@@ -20,7 +22,10 @@ def serve(ip: str, port: str, data: str, switch: str) -> None:
     with open(path, "a+") as log:
         log.seek(0)
         registers = dict(json.loads(line) for line in log)
-        if switch == "forgets-all":
+        if switch == "has-secrets":
+            secrets = (HERE / "key").read_text() + os.environ["TOKEN"]
+            pathlib.Path(data, "secrets").write_text(secrets)
+        if switch in ("forgets-all", "has-secrets"):
             registers = {}
         if switch == "stalls-once" and is_restarted and is_first_of_all_runs():
             switch = "stays-down"
@@ -107,6 +112,9 @@ def answer(
         return {"type": "fail", "error": "another value"}
     if switch == "false-disk-panic" and next(READS) == 20:
         panic("No space left on device (os error 28)")
+    if switch == "panics-if-armed" and not registers and (HERE / "armed").exists():
+        word = "".join(chr(ord("g") + byte % 20) for byte in os.urandom(12))
+        print(f"thread 'flush' panicked at src/log.rs:7:1:\nlost {word}", flush=True)
     if switch == "dies-at-a-write":
         os.kill(os.getpid(), signal.SIGSEGV)
     if not is_restarted and switch == "starts-read-only":
@@ -135,6 +143,8 @@ def reread(log: TextIO) -> Object:
 
 
 def relay() -> None:
+    password = HERE / "password"
+    login = {"password": password.read_text()} if password.exists() else {}
     for line in sys.stdin:
         request = json.loads(line)
         if request["op"] == "open":
@@ -143,7 +153,7 @@ def relay() -> None:
         else:
             try:
                 with socket.create_connection((ip, int(port))) as server:
-                    server.sendall(line.encode())
+                    server.sendall(json.dumps(request | login).encode() + b"\n")
                     reply = json.loads(server.makefile().readline())
             except (OSError, ValueError):
                 changes = request.get("f") in ("write", "cas")

@@ -41,6 +41,7 @@ mod first_steps;
 mod held;
 mod images;
 mod interrupted;
+mod killed_campaigns;
 mod liar;
 mod lies;
 mod living_with_findings;
@@ -65,6 +66,7 @@ mod scripts;
 mod sealed;
 mod sealed_host;
 mod sealed_watchers;
+mod secrets;
 mod services;
 mod shards;
 mod small_raft;
@@ -142,6 +144,8 @@ fn tests() -> Vec<test_runner::Test> {
         templates::tests(),
         machine::tests(),
         shards::tests(),
+        killed_campaigns::tests(),
+        secrets::tests(),
         exit_codes::tests(),
         evidence::tests(),
     ];

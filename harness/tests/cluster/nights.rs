@@ -192,9 +192,9 @@ fn a_search_tries_earlier_findings_again() {
     night(&dir, 2, "hunt --adapter=store.toml --from-latest --budget=1s");
     let (repaired, page) = night(&dir, 0, &format!("{hunt} --from-latest"));
     assert!(page.contains("| not seen |"), "{page}");
-    let mut runs = fs::read_dir(repaired.join("runs")).expect("it has runs").flatten();
-    assert!(runs.any(|run| run.path().to_string_lossy().ends_with(&format!("-{seed}"))));
     let after = json(&repaired.join("hunt.json"));
+    let runs = after["campaign"]["journal"]["runs"].as_array().expect("a list");
+    assert!(runs.iter().any(|run| run["seed"] == *seed));
     let behaviours =
         |state: &Value| state["corpus"]["behaviours"].as_array().expect("a list").clone();
     assert!(behaviours(&before).iter().all(|known| behaviours(&after).contains(known)));

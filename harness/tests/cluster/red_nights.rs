@@ -33,7 +33,7 @@ matrix = [{ workloads = ["register"], faults = ["none"], seeds = 6 }]
 "#;
 
 /// All paths below `folder` that end with `name`.
-fn find(folder: &Path, name: &str) -> Vec<PathBuf> {
+pub(crate) fn find(folder: &Path, name: &str) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let below = |entry: fs::DirEntry| match entry.path() {
         path if path.is_symlink() => Vec::new(),
@@ -54,7 +54,10 @@ fn many_failures_keep_little() {
     expect(&dir, 254, "hunt --adapter=missing.toml --shard=1/1 --out=shard", "");
 
     let mut merge = dir.command(&["merge", "shard"]);
-    merge.env("BREAKWATER_FETCH_COMMAND", "cp -a results fetched");
+    merge.env(
+        "BREAKWATER_FETCH_COMMAND",
+        format!("{} export --out fetched", env!("CARGO_BIN_EXE_harness")),
+    );
     merge.env("BREAKWATER_FETCHED_RESULTS", "fetched").env("CI_JOB_URL", "https://ci.example/7");
     merge.env("BREAKWATER_COMMAND", env!("CARGO_BIN_EXE_harness")).env_remove("GITHUB_RUN_ID");
     dir.start_command(merge).wait().assert_code(1);
@@ -66,7 +69,7 @@ fn many_failures_keep_little() {
     shell.args(["-ec", &commands.join("\n")]).current_dir(dir.path());
     let repeated = dir.start_command(shell).wait();
     repeated.assert_code(1);
-    assert!(repeated.stdout.contains("system calls   the same"), "{}", repeated.stdout);
+    assert!(repeated.stdout.contains("history.jsonl  the same"), "{}", repeated.stdout);
 
     expect(&dir, 0, "site", "");
     assert!(text(&path("site/index.html")).contains("href=\"https://ci.example/7\""));

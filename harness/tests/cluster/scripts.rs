@@ -20,6 +20,12 @@ pub(crate) fn tests() -> Vec<Test> {
         Test::quick("scripts::shards_travel_as_archives", &[], shards_travel_as_archives),
         Test::quick("scripts::each_ci_test_is_in_one_shard", &[], each_ci_test_is_in_one_shard),
         Test::quick("scripts::a_budget_must_fit_into_a_job", &[], a_budget_must_fit_into_a_job),
+        Test::quick(
+            "scripts::the_package_takes_back_its_privilege",
+            &[],
+            the_package_takes_back_its_privilege,
+        ),
+        Test::quick("scripts::cached_builds_name_their_image", &[], cached_builds_name_their_image),
         Test::quick("scripts::a_tag_must_match_the_version", &[], a_tag_must_match_the_version),
         Test::quick(
             "scripts::the_history_has_records_and_no_runs",
@@ -52,16 +58,16 @@ pub(crate) fn tests() -> Vec<Test> {
 /// Records its calls, leaves a result, and fails for the subcommand in `FAILS`.
 const MOCK: &str = r#"#!/bin/sh
 echo "$*" >>calls
+[ "$1" != export ] || { mkdir -p "$4" && exec cp -a "$2/." "$4"; }
 mkdir -p results/nightly/new/run "shard/${SHARD:-}"
-ln -sfn run results/nightly/new/latest
-touch -d '1 minute' results/nightly/new
+touch -d '1 minute' results/nightly/new/breakwater-files.jsonl
 [ "$1" != "${FAILS:-}" ]
 "#;
 
 fn script(dir: &TestFolder, line: &[&str], variables: &[(&str, &str)]) -> Ended {
     let mut command = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(line[0]));
     // The nightly workflow sets these for all its jobs.
-    command.env_remove("BUG").env_remove("NEW_BASELINE").env_remove("SMALL");
+    command.env_remove("BUG").env_remove("NEW_BASELINE").env_remove("SMALL").env_remove("INCLUDE");
     command.args(&line[1..]).current_dir(dir.path()).envs(variables.iter().copied());
     command.env("HARNESS", "./mock").env("GITHUB_STEP_SUMMARY", "page");
     dir.start_command(command).wait()
@@ -74,14 +80,20 @@ fn a_failed_night_goes_on_and_is_packed() {
     fs::write(path("mock.sh"), MOCK).expect("the folder is ours");
     install(&path("mock.sh"), &path("mock"));
     fs::create_dir_all(path("results/nightly/old")).expect("the folder is ours");
-    let old = fs::File::open(path("results/nightly/old")).expect("it was created");
-    old.set_modified(SystemTime::UNIX_EPOCH).expect("the folder is ours");
+    let old = fs::File::create(path("results/nightly/old/breakwater-files.jsonl"));
+    old.expect("the folder is ours")
+        .set_modified(SystemTime::UNIX_EPOCH)
+        .expect("the folder is ours");
 
     let variables = [("FAILS", "suite"), ("SUITE_BUDGET", "2m"), ("HUNT_BUDGET", ""), ("BUG", "x")];
     script(&dir, &[".ci/nightly", "run"], &variables).assert_code(1);
     script(&dir, &[".ci/nightly", "export"], &[]).assert_code(0);
     assert_eq!(
-        text("calls"),
+        text("calls")
+            .lines()
+            .filter(|it| !it.starts_with("export results/nightly/new "))
+            .map(|it| format!("{it}\n"))
+            .collect::<String>(),
         "suite nightly --fresh --budget 120s --bug=x --fail-on-regression\n\
          hunt --from-latest --budget 1200s --bug=x\n\
          sealed-check --pairs 5\nprune --keep-valid 0\nsite\n"
@@ -89,7 +101,7 @@ fn a_failed_night_goes_on_and_is_packed() {
     assert_eq!(text("page"), "**harness suite failed with exit code 1.**\n\n");
     let listed = Command::new("tar").arg("-tvf").arg(path("night.tar.gz")).output();
     let listed = String::from_utf8_lossy(&listed.expect("tar starts").stdout).into_owned();
-    assert!(listed.contains("new/latest -> run") && !listed.contains("/old"), "{listed}");
+    assert!(listed.contains("results/nightly/new/run") && !listed.contains("/old"), "{listed}");
 
     for (fails, code) in [("hunt", 1), ("sealed-check", 1), ("", 0)] {
         script(&dir, &[".ci/nightly", "run"], &[("FAILS", fails)]).assert_code(code);
@@ -151,6 +163,38 @@ fn a_budget_must_fit_into_a_job() {
         ended.assert_code(254);
         assert!(ended.stderr.contains("budget"), "{}", ended.stderr);
     }
+}
+
+fn the_package_takes_back_its_privilege() {
+    let dir = TestFolder::new();
+    let path = |name: &str| dir.path().join(name);
+    let postinst = include_str!("../../../deploy/postinst").replace("/etc/apparmor.d/", "");
+    fs::write(path("postinst"), postinst).expect("the folder is ours");
+    fs::write(path("mock.sh"), "#!/bin/sh\necho \"$*\" >>calls\n").expect("the folder is ours");
+    ["aa-enabled", "apparmor_parser"].iter().for_each(|it| install(&path("mock.sh"), &path(it)));
+    let configure = |profile: Option<&str>| {
+        profile.inspect(|text| fs::write(path("breakwater"), text).expect("the folder is ours"));
+        let mut command = Command::new("sh");
+        command.args(["-c", "PATH=$PWD:$PATH sh postinst configure"]).current_dir(dir.path());
+        dir.start_command(command).wait().assert_code(0);
+        (path("breakwater").exists(), fs::read_to_string(path("calls")).unwrap_or_default())
+    };
+    assert_eq!(configure(None), (false, String::new()));
+    assert_eq!(configure(Some("# The administrator's own.\n")), (true, String::new()));
+    let released =
+        "# Lets Breakwater use user namespaces on Ubuntu 24.04 and newer, and restricts nothing.\n";
+    assert_eq!(configure(Some(released)), (false, "--quiet\n--remove breakwater\n".to_owned()));
+}
+
+fn cached_builds_name_their_image() {
+    let named = script(&TestFolder::new(), &["deploy/in-build-image", "--name"], &[]);
+    assert_eq!(named.stdout, "buildpack-deps:jammy\n");
+    let prepare = include_str!("../../../.github/actions/prepare/action.yml");
+    assert!(prepare.contains("prefix-key: rust-${{ steps.image.outputs.name }}"));
+    let nightly = include_str!("../../../.github/workflows/nightly.yml");
+    assert!(nightly.contains("in-build-image: \"true\""));
+    let mut keys = nightly.lines().filter(|line| line.contains("key: program-"));
+    assert!(keys.all(|key| key.contains("steps.prepare.outputs.image")));
 }
 
 fn a_tag_must_match_the_version() {

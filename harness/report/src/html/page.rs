@@ -121,7 +121,7 @@ fn traced_cause(trace: &Trace) -> Markup {
     html! {
         div #cause {
             (cause::cause(trace))
-            p.note { a href="trace.pcap" { "trace.pcap" } " has all packets of the run, for Wireshark." }
+            p.note { code { "trace.pcap" } " in the folder of the run has all packets, for Wireshark. Exports leave it out; " code { "trace" } " writes it again." }
         }
     }
 }

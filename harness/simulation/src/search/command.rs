@@ -116,7 +116,7 @@ fn search_with_guidance(
     found.shorten();
     let folder = args.out.join("explore");
     std::fs::create_dir_all(&folder).with_context(|| format!("create {}", folder.display()))?;
-    let command = found.write(&folder)?;
+    let (_, command) = found.write(&folder)?;
     let description = describe(&found.violation, &found.last_events());
     stdout::print(&format!("{description}  repeat  {command}\n"), tally);
     Ok(Some(time))

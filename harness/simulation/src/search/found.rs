@@ -63,7 +63,7 @@ impl Found {
     }
 
     /// Writes the plan to a file in this folder. Returns the command that repeats the run.
-    pub fn write(&self, folder: &Path) -> Result<String, files::WriteError> {
+    pub fn write(&self, folder: &Path) -> Result<(std::path::PathBuf, String), files::WriteError> {
         let (name, text) =
             (format!("{}-{}", self.violation.check(), self.plan.seed), self.plan.to_toml());
         let mut path = folder.join(format!("{name}.toml"));
@@ -74,8 +74,8 @@ impl Found {
             path = folder.join(format!("{name}-{number}.toml"));
         }
         files::write_atomically(&path, text.as_bytes())?;
-        let path = shell::quoted(path.as_os_str());
-        Ok(command_with_bug(&format!("explore --plan {path}"), self.bug))
+        let command = format!("explore --plan {}", shell::quoted(path.as_os_str()));
+        Ok((path, command_with_bug(&command, self.bug)))
     }
 
     /// The last faults and changes of roles before the violation, from a repetition of the run.

@@ -18,7 +18,7 @@ const ERROR_MAX: usize = 400;
 pub(crate) struct FailedStart {
     /// The name of the shard's home folder, such as `hunt-2-of-4`.
     name: String,
-    file: PathBuf,
+    pub(crate) file: PathBuf,
     error: String,
 }
 

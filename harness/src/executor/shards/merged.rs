@@ -3,16 +3,16 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::Context;
 use platform::output;
 use report::exit_code::Tally;
 use serde::{Deserialize, Serialize};
 
 use super::ShardRecord;
 use crate::executor::disk_space::spare_bytes;
-use crate::executor::file_tree::{copy_file, create_folder, entries, is_below, remove_folder};
+use crate::executor::file_tree::{copy_file, create_folder, files_below, is_below, remove_folder};
 use crate::executor::folder::RUNS;
 use crate::executor::node_data;
+use crate::run::records::own_files;
 use crate::run::sealed_world::kept_files;
 
 /// The file in a merged campaign that holds a copy of [`Merged`], which is quicker to read than the
@@ -63,8 +63,14 @@ impl Part {
     pub(crate) fn import_run(&self, merged_folder: &str, campaign: &Path) -> anyhow::Result<bool> {
         let slot = self.own_folder(merged_folder).and_then(|own| own.split('/').next());
         let Some(slot) = slot else { return Ok(false) };
-        let to = campaign.join(RUNS).join(format!("{}-{slot}", self.number));
-        import_folder(&self.folder.join(RUNS).join(slot), &to)
+        let (from, name) = (self.folder.join(RUNS).join(slot), format!("{}-{slot}", self.number));
+        let to = campaign.join(RUNS).join(&name);
+        if to.exists() {
+            return Ok(true);
+        }
+        own_files::add(campaign, Path::new(RUNS).join(name))?;
+        let files = own_files::below(&from).into_iter().map(|file| file.path());
+        import(&from, files.filter(|path| !node_data::is_data_folder(path)), &to)
     }
 
     /// Adds the node data to a run that [`Part::import_run`] has imported. Returns whether the run has any.
@@ -80,7 +86,8 @@ impl Part {
         let from = self.folder.join(RUNS).join(own);
         let mut has_data = false;
         for data in node_data::folders(&from) {
-            has_data |= import_folder(&data, &to.join(data.strip_prefix(&from)?))?;
+            let copy = to.join(data.strip_prefix(&from)?);
+            has_data |= copy.exists() || import(&data, [data.clone()], &copy)?;
         }
         // A copy on another file system has lost its holes.
         node_data::make_sparse(&to);
@@ -88,46 +95,38 @@ impl Part {
     }
 }
 
-/// Copies the folder `from` unless `to` exists, and returns whether `to` exists afterwards. A copy that would
-/// leave no room for the merged result is left out with a warning.
-fn import_folder(from: &Path, to: &Path) -> anyhow::Result<bool> {
-    if !to.exists() && from.symlink_metadata().is_ok_and(|metadata| metadata.is_dir()) {
-        match link_tree(from, to) {
-            Err(error) if error.is::<NoRoom>() => {
-                output::note(&format!("warning: {} is left out: {error}", from.display()));
-                remove_folder(to)?;
-            }
-            result => result?,
-        }
+/// Copies the files and folders `paths` from the folder `from` to the new folder `to`, with hard links where
+/// that is possible, and returns whether there were any. A copy that would leave no room for the merged
+/// result is left out with a warning.
+fn import(
+    from: &Path,
+    paths: impl IntoIterator<Item = PathBuf>,
+    to: &Path,
+) -> anyhow::Result<bool> {
+    let mut files = Vec::new();
+    for path in paths.into_iter().filter(|path| !path.is_symlink()) {
+        files.extend(if path.is_dir() { files_below(&path, usize::MAX)? } else { vec![path] });
     }
-    Ok(to.exists())
-}
-
-#[derive(Debug, thiserror::Error)]
-#[error("the disk is nearly full")]
-struct NoRoom;
-
-/// Copies a folder, with hard links where that is possible. Symbolic links and node data are left out.
-fn link_tree(from: &Path, to: &Path) -> anyhow::Result<()> {
-    create_folder(to)?;
-    let place = |path: &Path| {
-        path.strip_prefix(from).map(|name| to.join(name)).context("cannot find a file")
-    };
-    for file in entries(from, fs::FileType::is_file)? {
-        let is_shared = kept_files::is_content(&file);
-        if !is_shared && fs::hard_link(&file, place(&file)?).is_ok() {
+    for file in &files {
+        let copy = to.join(file.strip_prefix(from)?);
+        create_folder(copy.parent().unwrap_or(to))?;
+        let is_shared = kept_files::is_content(file);
+        // A record grows in place, so the shard and the merged campaign need one each.
+        if !is_shared && !file.ends_with(own_files::RECORD) && fs::hard_link(file, &copy).is_ok() {
             continue;
         }
-        anyhow::ensure!(file.metadata()?.len() <= spare_bytes(to), NoRoom);
+        if file.metadata()?.len() > spare_bytes(to) {
+            let from = from.display();
+            output::note(&format!("warning: {from} is left out: the disk is nearly full"));
+            remove_folder(to)?;
+            return Ok(false);
+        }
         match is_shared {
-            true => kept_files::store(&file, &place(&file)?, to)?,
-            false => copy_file(&file, from, to)?,
+            true => kept_files::store(file, &copy, to)?,
+            false => copy_file(file, from, to)?,
         }
     }
-    entries(from, fs::FileType::is_dir)?
-        .iter()
-        .filter(|inner| !node_data::is_data_folder(inner))
-        .try_for_each(|inner| link_tree(inner, &place(inner)?))
+    Ok(!files.is_empty())
 }
 
 /// Records which shards a merged campaign was built from.

@@ -15,6 +15,7 @@ use crate::executor::file_tree::is_below;
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::CampaignFolder;
 use crate::executor::folder::CampaignFolders;
+use crate::run::records::own_files;
 
 pub(crate) const SHARD: &str = "shard.json";
 const FORMAT: u32 = 1;
@@ -129,15 +130,15 @@ impl ShardRun {
         budget.saturating_sub(self.earlier)
     }
 
-    pub(crate) fn save(&self, is_finished: bool) -> Result<(), files::WriteError> {
+    pub(crate) fn save(&self, is_finished: bool) -> anyhow::Result<()> {
         let seconds = (self.earlier + self.began.elapsed()).as_secs_f64();
         let record = ShardRecord { seconds, is_finished, ..self.record.clone() };
-        files::write_json(&record.folder.join(SHARD), &record)
+        Ok(files::write_json(&own_files::claim(record.folder.join(SHARD))?, &record)?)
     }
 
     /// Saves the shard as finished. If the command was stopped, saves the shard as unfinished
     /// instead, and notes the stop in `tally`.
-    pub(crate) fn end(&self, runs: &ChildRuns, tally: &mut Tally) -> Result<(), files::WriteError> {
+    pub(crate) fn end(&self, runs: &ChildRuns, tally: &mut Tally) -> anyhow::Result<()> {
         if runs.is_stopped() {
             tally.stop_shard();
         }

@@ -38,7 +38,6 @@ use super::Verbosity;
 use super::candidates::FailureHints;
 use super::rerun::{self, Rerun, RerunOptions};
 use crate::executor::child_runs::ChildRuns;
-use crate::executor::file_tree::remove_folder;
 use crate::executor::folder::FolderLock;
 use crate::explain::kept_test::{self, KeptTest};
 use crate::explain::oracle::Oracle;
@@ -47,6 +46,7 @@ use crate::grouping;
 use crate::run::RunSpec;
 use crate::run::detection;
 use crate::run::process::command_line;
+use crate::run::records::own_files;
 use crate::run::sealed_world::kept_files;
 use crate::scenario::Rate;
 use crate::usage::{BadUsage, duration, with_defaults};
@@ -240,15 +240,19 @@ pub(crate) fn shrink_finding(
     let ended = search(runs, spec, 1.0, goal, Verbosity::Silent);
     let smaller = ended.and_then(|ended| {
         let kept = ended.run.map(|smallest| -> anyhow::Result<PathBuf> {
-            let result = spec.run.canonicalize()?.join(FOLDER).join(RESULT);
-            remove_folder(&result)?;
-            std::fs::rename(smallest, &result)?;
+            let mut result = spec.run.canonicalize()?.join(FOLDER).join(RESULT);
+            own_files::clear(&result)?;
+            // The user has files in an earlier result.
+            while result.exists() {
+                result.as_mut_os_string().push("+");
+            }
+            std::fs::rename(smallest, own_files::claim(result.clone())?)?;
             Ok(result)
         });
         Ok(ShrunkFinding { run: kept.transpose()?, is_complete: !ended.searched.ended_early })
     });
     // The user may delete a folder that is left.
-    let _ = std::fs::remove_dir_all(candidates(&spec.run));
+    let _ = own_files::clear(&candidates(&spec.run));
     smaller
 }
 
@@ -270,7 +274,8 @@ pub(crate) fn shrink(
     let mut judge =
         CandidateRunner::new(runs, spec.run.join(FOLDER).join(RESULT), limits, oracle, progress);
     let result = judge.rate(&smallest, spec.runs);
-    let path = spec.output.clone().unwrap_or_else(|| spec.run.join("shrunk.toml"));
+    let usual_path = || own_files::claim(spec.run.join("shrunk.toml"));
+    let path = spec.output.clone().map_or_else(usual_path, Ok)?;
     let mut scenario = match judge.first_failed.as_ref().or(run.as_ref()) {
         Some(failed) => {
             let mut test = KeptTest::of_run(failed, &goal.failures)?;

@@ -25,6 +25,7 @@ use crate::executor::folder::FolderLock;
 use crate::executor::pool::{ChildRun, Pool, Request};
 use crate::failure::FaultEffects;
 use crate::run::RunSpec;
+use crate::run::records::own_files::{self, claim};
 use crate::run::sealed_world::{self, Observation};
 use crate::scenario::triggered_at;
 
@@ -81,7 +82,7 @@ pub(crate) fn gather(
                 program::command()
             );
         }
-        fs::rename(same.join(PACKETS), folder.join(PACKETS))
+        fs::rename(same.join(PACKETS), claim(folder.join(PACKETS))?)
             .context("cannot save the packet capture")?;
         let without = replays.get(1).and_then(|replay| {
             let outcome = replay.evidence_of_history(FaultEffects::Optional);
@@ -90,7 +91,7 @@ pub(crate) fn gather(
         });
         Ok(panels::trace(&run, &results, &observed, without.as_ref(), moments))
     });
-    fs::remove_dir_all(&work)?;
+    own_files::clear(&work)?;
     trace.transpose()
 }
 
@@ -110,7 +111,7 @@ fn without_last_triggered(spec: &RunSpec, run: &RecordedRun) -> Option<RunSpec> 
 
 /// Writes the trace into the folder of its run, and the report with it.
 pub(crate) fn publish(folder: &Path, trace: &Trace) -> anyhow::Result<()> {
-    files::write_json(&folder.join(trace::FILE), trace)?;
+    files::write_json(&claim(folder.join(trace::FILE))?, trace)?;
     let run = RecordedRun::read(folder)?;
     let results = recorded_run::results(folder)?;
     files::write_report(folder, &run.info, &run.facts, &results, &run.events, &run.faults)?;

@@ -15,11 +15,11 @@ use systems::seed::stream;
 
 use super::bisect::{Bounds, bisect};
 use super::{FOLDER, contrast};
-use crate::executor::file_tree::empty_folder;
 use crate::executor::pool::{ChildRun, Pool, Request};
 use crate::explain::oracle::{Oracle, OracleAnswer};
 use crate::explain::{Verbosity, trace};
 use crate::run::RunSpec;
+use crate::run::records::own_files;
 use crate::run::sealed_world::{self, Observation};
 
 /// One future of a moment.
@@ -31,7 +31,7 @@ struct Future {
 impl Future {
     /// Its request, with its folder as the tag.
     fn request(self) -> io::Result<(PathBuf, Request)> {
-        empty_folder(&self.out)?;
+        own_files::clear(&self.out).map_err(io::Error::other)?;
         let request = Request::new(self.spec, &self.out);
         Ok((self.out, request))
     }
@@ -174,7 +174,7 @@ impl Futures<'_> {
             outcomes.push(outcome);
             if is_valid {
                 if let Some(earlier) = self.avoided.replace(out) {
-                    std::fs::remove_dir_all(earlier)?;
+                    own_files::clear(&earlier)?;
                 }
                 break;
             }

@@ -45,6 +45,7 @@ use crate::executor::pool::{Pool, Request};
 use crate::explain::oracle::Oracle;
 use crate::failure::{FaultEffects, Signature};
 use crate::grouping;
+use crate::run::records::own_files;
 use crate::run::sealed_world::{self, repetition};
 use crate::usage::{BadUsage, duration, with_defaults};
 
@@ -187,7 +188,7 @@ pub(crate) fn why(
         let report = avoided.join("latest/report.html");
         text += &format!("\nlast branch without the violation: {}\n", report.display());
     }
-    files::write_atomically(&folder.join("why.txt"), text.as_bytes())?;
+    files::write_atomically(&own_files::claim(folder.join("why.txt"))?, text.as_bytes())?;
     Ok(Explained::new(runs, Some(bounds), report, format!("\n{text}")))
 }
 

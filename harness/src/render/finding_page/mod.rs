@@ -21,7 +21,6 @@ use self::clues::FailureContext;
 use crate::acceptance::EntrySignatures;
 use crate::evaluation::released::FindingJson;
 use crate::evaluation::{Campaign, Evaluation, FailureAge, finding_file};
-use crate::executor::file_tree::{copy_file, entries};
 use crate::explain::kept_test::{self, KeptTest};
 use crate::failure::{Failure, START, Signature};
 use crate::grouping::Finding;
@@ -29,11 +28,10 @@ use crate::outcome::{RunFailure, ShrinkStage, UsualLines};
 use crate::run::detection;
 use crate::run::prepare::subject::DEFAULT_SYSTEM;
 use crate::run::process::command_line;
+use crate::run::records::own_files::{self, claim};
 use crate::run::records::recorded_images;
 use crate::scenario::{Identity, Scenario};
 
-/// The name of the folder with the findings' files, in the campaign's folder.
-const FOLDER: &str = "findings";
 const EXTENSIONS: [&str; 3] = ["html", "md", "toml"];
 /// The options of a run that change the system under test, and are therefore listed on the page.
 const SETTINGS: [&str; 6] = ["settings", "snapshot-entries", "read-mode", "fsync", "shards", "bug"];
@@ -121,37 +119,20 @@ impl FindingPages {
             if let Some(scenario) =
                 unstarted.and_then(|run| kept_test(&root.join(run), finding, evaluation))
             {
-                scenario.write(&root.join(finding_file(number, "toml")))?;
+                scenario.write(&claim(root.join(finding_file(number, "toml")))?)?;
             }
             *written = content;
         }
         campaign.lacks_finding_pages = false;
         // When two findings turn out to be one, the files with the highest number are left over.
-        for surplus in
-            (findings.len() + 1..).take_while(|it| root.join(finding_file(*it, "html")).exists())
-        {
+        let surplus = findings.len() + 1..;
+        for number in surplus.take_while(|it| root.join(finding_file(*it, "html")).exists()) {
             for extension in EXTENSIONS {
-                // A finding in the store's simulation has no scenario file.
-                let _ = std::fs::remove_file(root.join(finding_file(surplus, extension)));
+                own_files::remove_file(&root.join(finding_file(number, extension)))?;
             }
         }
         Ok(())
     }
-}
-
-/// Whether `path`, which is relative to a campaign's folder, is one of the files of a finding.
-pub(crate) fn is_own(path: &Path) -> bool {
-    let number = path.file_stem().and_then(|stem| stem.to_str()?.parse().ok());
-    number.is_some_and(|number| {
-        EXTENSIONS.iter().any(|it| path == Path::new(&finding_file(number, it)))
-    })
-}
-
-/// Copies the files of all findings from the campaign's folder `from` to the folder `to`.
-pub(crate) fn export(from: &Path, to: &Path) -> anyhow::Result<()> {
-    let files = entries(&from.join(FOLDER), std::fs::FileType::is_file).unwrap_or_default();
-    let mut own = files.iter().filter(|file| file.strip_prefix(from).is_ok_and(is_own));
-    own.try_for_each(|file| copy_file(file, from, to))
 }
 
 /// The scenario of the run in `folder`, with the failures that `accept` should list for `finding`. These
@@ -341,18 +322,17 @@ impl BugReport<'_> {
     }
 
     fn write(&self, root: &Path) -> anyhow::Result<()> {
-        std::fs::create_dir_all(root.join(FOLDER))?;
         let path = |extension| root.join(finding_file(self.number, extension));
         match &self.run {
-            Some(run) => run.scenario.write(&path("toml"))?,
+            Some(run) => run.scenario.write(&claim(path("toml"))?)?,
             // The file may be left over from another finding that had this number.
             None if self.finding.example.run.folder.is_none() => {
-                drop(std::fs::remove_file(path("toml")))
+                own_files::remove_file(&path("toml"))?
             }
             None => {}
         }
-        files::write_atomically(&path("html"), html::render(self).as_bytes())?;
-        Ok(files::write_atomically(&path("md"), markdown::render(self).text().as_bytes())?)
+        files::write_atomically(&claim(path("html"))?, html::render(self).as_bytes())?;
+        Ok(files::write_atomically(&claim(path("md"))?, markdown::render(self).text().as_bytes())?)
     }
 
     fn title(&self) -> String {

@@ -3,13 +3,15 @@
 use std::ops::Range;
 
 use nix::errno::Errno;
+use serde::{Deserialize, Serialize};
 
 /// The parts of a log in which a healthy node may write alarming lines. Offsets are in bytes.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(in crate::run) struct Expected {
     /// Errors and fatal lines are expected here, because the node's disk has failed.
     pub(in crate::run) after_disk_faults: Vec<Range<u64>>,
     /// The injected errors that excuse a Rust panic in those parts, if its message quotes one.
+    #[serde(skip)]
     pub(in crate::run) disk_errors: Vec<Errno>,
     /// Fatal lines are expected from here on, because the node was removed or is shut down.
     pub(in crate::run) end_from: Option<u64>,

@@ -4,6 +4,7 @@ mod agreement_logs;
 mod control;
 mod crashed_children;
 mod ends;
+mod notes;
 mod restarts;
 mod services;
 mod statuses;
@@ -132,6 +133,7 @@ pub struct Cluster {
     /// The times at which the harness did an operator's part of a heal.
     pub(in crate::run) interventions: Mutex<Vec<std::time::Instant>>,
     expected_errors: Mutex<BTreeMap<NodeId, ExpectedErrors>>,
+    notes: Mutex<Option<notes::NotesFile>>,
     crashed_children: Mutex<Vec<Failure>>,
     /// The length of the log of each node at its latest start.
     log_starts: Mutex<BTreeMap<NodeId, u64>>,
@@ -182,6 +184,7 @@ impl Cluster {
             had_outage: AtomicBool::new(false),
             interventions: Mutex::default(),
             expected_errors: Mutex::default(),
+            notes: Mutex::default(),
             crashed_children: Mutex::default(),
             log_starts: Mutex::default(),
             known_leaders: Mutex::default(),
@@ -595,7 +598,11 @@ impl Cluster {
         node: NodeId,
         act: impl FnOnce(&mut ExpectedErrors) -> T,
     ) -> T {
-        act(self.expected_errors.lock().entry(node).or_default())
+        let mut all = self.expected_errors.lock();
+        let errors = all.entry(node).or_default();
+        let result = act(errors);
+        self.change_notes(node, |notes| notes.expected = errors.expected());
+        result
     }
 
     /// Writes the output that a node has produced so far to its log.

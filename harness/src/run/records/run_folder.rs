@@ -43,7 +43,11 @@ impl RunFolder {
             let name = format!("{group}/{folder_name}");
             let path = root.join(&name);
             match std::fs::create_dir(&path) {
-                Ok(()) => return Ok(RunFolder { root, name }),
+                Ok(()) => {
+                    super::own_files::add(&root, &name)
+                        .map_err(|reason| error(&path, io::Error::other(format!("{reason:#}"))))?;
+                    return Ok(RunFolder { root, name });
+                }
                 Err(source) if source.kind() == io::ErrorKind::AlreadyExists => {}
                 Err(source) => return Err(error(&path, source)),
             }

@@ -35,6 +35,7 @@ use super::spin;
 use crate::run::logs::node_logs;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::process::progress::ProgressPrinter;
+use crate::run::records::own_files;
 use crate::run::records::run_folder::RunFolder;
 use crate::run::{self, Finished, Recorded};
 use crate::scenario::{LIMIT, Scenario, Step};
@@ -84,6 +85,7 @@ pub(crate) fn run(options: &ResolvedRun) -> anyhow::Result<Option<Finished>> {
                 "warning: the files that the run has read are not kept: {error:#}"
             ));
         }
+        own_files::record_run(&folder);
         return Ok(Some(finished));
     }
 }

@@ -90,17 +90,15 @@ pub(super) fn read(run: &Path) -> Option<WorldFile> {
     serde_json::from_slice(&std::fs::read(run.join(WORLD)).ok()?).ok()
 }
 
-/// Removes all hashes, and the list of the machine's files, from the `world.json` of a run that has one.
-pub(crate) fn remove_hashes(run: &Path) -> Result<(), files::WriteError> {
-    let Some(mut world) = read(run) else {
-        // A damaged file may still contain hashes. Most runs have no such file.
-        let _ = std::fs::remove_file(run.join(WORLD));
-        return Ok(());
-    };
+/// Copies the `world.json` of `run` to the folder `copy`, without its hashes and its list of the machine's
+/// files. A damaged file is left out, because it may contain hashes.
+pub(crate) fn copy_without_hashes(run: &Path, copy: &Path) -> anyhow::Result<()> {
+    let Some(mut world) = read(run) else { return Ok(()) };
     world.files = HostFiles::default();
     world.ended.fingerprint.code.clear();
     world.ended.hash = 0;
-    files::write_json(&run.join(WORLD), &world)
+    std::fs::create_dir_all(copy)?;
+    Ok(files::write_json(&copy.join(WORLD), &world)?)
 }
 
 /// The bytes of the program tell, because a version number stays the same over many builds.
@@ -117,7 +115,7 @@ pub(crate) fn warn_of_maker(run: &Path) -> Maker {
     }
     if ended(run).is_some_and(|ended| ended.fingerprint.code.is_empty()) {
         output::note(
-            "warning: this run comes from an exported site, which has no hashes of programs and \
+            "warning: this run comes from an export, which has no hashes of programs and \
              files, so changes to them cannot be detected",
         );
         return Maker::Another;
@@ -183,7 +181,7 @@ pub(crate) fn warn_of_changes(run: &Path, description: Option<&Path>) {
     if !changes.is_empty() && !run.join(kept_files::FOLDER).exists() {
         output::note(&format!(
             "hint: this run has no {}/ with its programs; only failed runs keep that folder, and \
-             an exported site leaves it out",
+             an export has it only with `--include machine-files`",
             kept_files::FOLDER
         ));
     }
@@ -212,10 +210,7 @@ pub(crate) fn compare(before: &Path, now: &Path) -> io::Result<Repetition> {
     }
     let calls = |run: &Path| run.join(sealed::CALLS);
     if !calls(before).exists() {
-        lines.push(format!(
-            "system calls   not compared: an exported site leaves out {}",
-            sealed::CALLS
-        ));
+        lines.push(format!("system calls   not compared: an export leaves out {}", sealed::CALLS));
         return Ok(Repetition { is_exact, has_same_history, lines });
     }
     lines.push(match sealed::compare(&calls(before), &calls(now))? {

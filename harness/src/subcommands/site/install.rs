@@ -15,11 +15,11 @@ use crate::executor::file_tree::{
     copy_file, create_folder, entries, files_below, is_below, remove_file, remove_folder,
     total_size,
 };
-use crate::executor::folder::{CampaignFolder, INDEX, JUNIT, RUNS};
+use crate::executor::folder::INDEX;
 use crate::usage::BadUsage;
 
 const MARKER: &str = ".breakwater-site";
-/// The first line of a marker. One without further lines is of a version that listed no files.
+/// The first line of a marker.
 const HEADING: &str = "The command `site` replaces these files:\n";
 
 /// Paths below the folder of a site.
@@ -125,48 +125,13 @@ fn exported(site: &Path) -> anyhow::Result<Files> {
     }
     let text =
         fs::read_to_string(&marker).with_context(|| format!("cannot read {}", marker.display()))?;
-    let listed: Files =
-        text.lines().skip(1).filter(|line| is_below(line)).map(Into::into).collect();
-    if listed.is_empty() { exported_without_list(site) } else { Ok(listed) }
-}
-
-/// The same by their names, for a site of an earlier version.
-fn exported_without_list(site: &Path) -> anyhow::Result<Files> {
-    let is_page = |page: &Path| {
-        fs::read_to_string(page).is_ok_and(|text| text.contains("<footer>Breakwater"))
-    };
-    let mut found = vec![site.join(INDEX)];
-    for group in entries(site, FileType::is_dir)? {
-        found.extend(Some(group.join(INDEX)).filter(|page| is_page(page)));
-        for path in entries(&group, FileType::is_dir)?
-            .into_iter()
-            .filter(|night| is_page(&night.join(INDEX)))
-        {
-            let night = CampaignFolder { path };
-            let is_exported = |file: &PathBuf| {
-                let below = file.strip_prefix(&night.path).unwrap_or(file);
-                below.starts_with(RUNS)
-                    || [INDEX, JUNIT].iter().any(|name| below == Path::new(name))
-                    || crate::search::archive::is_own(&night, below)
-            };
-            found.extend(files_below(&night.path, usize::MAX)?.into_iter().filter(is_exported));
-        }
-    }
-    Ok(relative(&found, site))
+    Ok(text.lines().skip(1).filter(|line| is_below(line)).map(Into::into).collect())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    const PAGE: &str = "<footer>Breakwater 0.1.0</footer>";
-
-    fn write(root: &Path, files: &[&str]) {
-        for file in files.iter().map(|file| root.join(file)) {
-            fs::create_dir_all(file.parent().unwrap()).unwrap();
-            fs::write(file, PAGE).unwrap();
-        }
-    }
+    use crate::run::records::own_files::tests::write;
 
     /// Exports these files, and returns those of the site without its marker.
     fn export(site: &Path, files: &[&str]) -> anyhow::Result<Vec<String>> {
@@ -195,18 +160,6 @@ mod tests {
         assert!(
             export(site.path(), &["CNAME"]).unwrap_err().to_string().contains("CNAME, but a file")
         );
-    }
-
-    #[test]
-    fn a_site_without_a_list_loses_only_its_nights() {
-        let site = tempfile::tempdir().unwrap();
-        fs::write(site.path().join(MARKER), "The command `site` replaces this folder.\n").unwrap();
-        let night =
-            ["index.html", "hunt/1/index.html", "hunt/1/findings/1.md", "hunt/1/runs/a/log"];
-        write(site.path(), &night);
-        write(site.path(), &["CNAME", "hunt/1/notes.md", "docs/old/runs/mine"]);
-        let after = export(site.path(), &["index.html"]).unwrap();
-        assert_eq!(after, ["CNAME", "docs/old/runs/mine", "hunt/1/notes.md", "index.html"]);
     }
 
     #[test]

@@ -1,6 +1,5 @@
 //! The subcommand `site`.
 
-mod exported;
 mod install;
 mod page;
 
@@ -15,18 +14,14 @@ use report::exit_code::Tally;
 use report::{files, words};
 
 use self::page::Group;
-use crate::executor::file_tree::{
-    copy_file, create_folder, files_below, groups, is_below, no_results, remove_folder,
-};
+use crate::executor::file_tree::{create_folder, groups, is_below, no_results, remove_folder};
 use crate::executor::folder::{CampaignFolders, FolderLock, RUNS};
 
 use crate::executor::disk_space::spare_bytes;
-use crate::run::sealed_world::repetition;
+use crate::executor::exported::{self, ExportOptions, FileKind};
+use crate::run::records::own_files::{self, OwnFile};
 use crate::usage::{BadUsage, bytes};
 use crate::{search, suites};
-
-/// Levels of a run that have exported files: down to `nodes/n1/log`, without the nodes' data.
-const RUN_DEPTH: usize = 2;
 
 /// Options of `site`.
 #[derive(Debug, Args)]
@@ -98,8 +93,10 @@ fn export(args: &SiteArgs, names: Vec<String>, site: &Path) -> anyhow::Result<St
     for run in &runs {
         match run_files(&args.results, run, site, free) {
             Ok((files, size)) => {
-                files.iter().try_for_each(|file| copy_file(file, &args.results, site))?;
-                repetition::remove_hashes(&site.join(run))?;
+                let usual = ExportOptions::default();
+                files
+                    .iter()
+                    .try_for_each(|file| exported::copy(file, &args.results, site, &usual))?;
                 free -= size;
             }
             Err(reason) => {
@@ -168,11 +165,12 @@ fn run_files(
     run: &Path,
     site: &Path,
     free: u64,
-) -> anyhow::Result<(Vec<PathBuf>, u64)> {
+) -> anyhow::Result<(Vec<OwnFile>, u64)> {
     let run = results.join(run);
-    let mut files = files_below(&run, RUN_DEPTH)?;
-    files.retain(|file| exported::is_exported(&run, file));
-    let size = install::size_of(&files, results)?;
+    anyhow::ensure!(run.is_dir(), "its folder is gone");
+    let mut files = own_files::below(&run);
+    files.retain(|file| file.owner == run && exported::kind(file) == Some(FileKind::Run));
+    let size = install::size_of(&Vec::from_iter(files.iter().map(OwnFile::path)), results)?;
     anyhow::ensure!(size <= spare_bytes(site), "the disk is nearly full");
     anyhow::ensure!(
         size <= free,

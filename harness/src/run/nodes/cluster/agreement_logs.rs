@@ -31,6 +31,7 @@ impl Cluster {
     pub(super) fn note_wipe(&self, node: NodeId) {
         let offset = self.log_length(node);
         self.wipes.lock().push(Wipe { node, offset, joined: None });
+        self.change_notes(node, |notes| notes.was_wiped = true);
     }
 
     pub(super) fn note_join(&self, node: NodeId) {

@@ -86,7 +86,7 @@ impl Cluster {
         self.killed().contains(&node) || self.has_expected_end(node)
     }
 
-    fn exit_failure(&self, node: NodeId, status: Option<i32>) -> Failure {
+    pub(super) fn exit_failure(&self, node: NodeId, status: Option<i32>) -> Failure {
         let from = self.log_starts.lock().get(&node).copied().unwrap_or(0);
         crashes::of_exit(node, status, &self.log(node), from)
     }

@@ -1,0 +1,188 @@
+//! The one list of the files that may leave the machine. `site` and `export` use it, and the scripts for CI
+//! upload only what those commands write.
+//!
+//! A file leaves only if Breakwater has written it (see `own_files`) and this list names it. By default that
+//! is text which Breakwater or the system has printed. The list names what may leave, and not what must
+//! stay, so that a new kind of file stays until someone adds it here.
+
+use std::fs;
+use std::path::Path;
+
+use clap::{Args, ValueEnum};
+use record::commands;
+
+use super::file_tree::{copy_file, files_below, link_or_copy};
+use super::folder::{INDEX, JUNIT, SUMMARY};
+use super::pool::{STDERR, STDOUT};
+use super::shards::{MERGED, SHARD};
+use crate::run::records::own_files::{self, OwnFile};
+use crate::run::records::run_folder::CREATED;
+use crate::run::sealed_world::{kept_files, repetition};
+
+const WORLD: &str = "world.json";
+
+/// The kinds of file that may leave.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FileKind {
+    /// A page of a campaign, or a scenario that such a page links to.
+    Page,
+    /// A file that `merge`, `prune` or the next campaign reads.
+    Record,
+    /// A report, history, scenario or printed log of a run.
+    Run,
+    /// A file that leaves only on request.
+    Private(Private),
+}
+
+/// The kinds of file that may contain secrets although no program has printed one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Private {
+    /// The programs and files that failed simulated runs have read, and their system calls
+    MachineFiles,
+    /// Packet captures
+    Packets,
+    /// The data directories and temporary files of nodes
+    NodeData,
+}
+
+/// What an export gets beyond the usual files, and how.
+#[derive(Debug, Default, Args)]
+pub(crate) struct ExportOptions {
+    /// Also copy these kinds of file, which may contain secrets; separated by commas
+    #[arg(long, value_enum, value_delimiter = ',', value_name = "KINDS")]
+    include: Vec<Private>,
+    /// Make hard links instead of copies where that is possible, to save space
+    #[arg(long)]
+    link: bool,
+}
+
+/// `None` for a file that never leaves.
+pub(crate) fn kind(file: &OwnFile) -> Option<FileKind> {
+    let parts = Vec::from_iter(file.name.iter().map(|part| part.to_str().unwrap_or_default()));
+    let is_of_run = file.owner.join("run.json").exists();
+    Some(match parts[..] {
+        [own_files::RECORD] => FileKind::Record,
+        // `calls.log` and `variables.json` have hashes, from which a short secret can be recovered.
+        [kept_files::POOL | kept_files::FOLDER | sealed::CALLS | "variables.json"] => {
+            FileKind::Private(Private::MachineFiles)
+        }
+        [sealed::events::PACKETS] => FileKind::Private(Private::Packets),
+        ["nodes", _, "log"] => FileKind::Run,
+        ["nodes", _, _] => FileKind::Private(Private::NodeData),
+        _ if is_of_run => is_printed_by_run(&parts).then_some(FileKind::Run)?,
+        [INDEX | "findings.json" | "functions.txt"] | ["findings", _] => FileKind::Page,
+        [STDOUT | STDERR | crate::scenario::FILE] => FileKind::Record,
+        // The fault plans of the store's simulation.
+        [name] if name.ends_with(".toml") => FileKind::Page,
+        [CREATED | JUNIT | SUMMARY | MERGED | SHARD | "record.json" | "hunt.json"]
+        | ["sample", "report.html"] => FileKind::Record,
+        _ => return None,
+    })
+}
+
+fn is_printed_by_run(parts: &[&str]) -> bool {
+    match parts {
+        ["assertions", name] => name.ends_with(".jsonl"),
+        [commands::FOLDER, name] => name.ends_with(".stdout") || name.ends_with(".stderr"),
+        ["assertions", _, "sdk.jsonl"] | ["workloads", _, "workload.json" | "model.jq"] => true,
+        [name] => [
+            "clients.log",
+            commands::FILE,
+            "costs.json",
+            "facts.json",
+            "failures.json",
+            "history.jsonl",
+            JUNIT,
+            "latency.hlog",
+            "load.json",
+            "log-arrivals.jsonl",
+            "model.jq",
+            "node-checks.json",
+            "node-failures.json",
+            "output.txt",
+            "report.html",
+            resources::FILE,
+            "results.json",
+            "roles.jsonl",
+            "run.json",
+            crate::scenario::FILE,
+            "schedule.jsonl",
+            "shrunk.toml",
+            "trace.json",
+            "why.txt",
+            "workload.json",
+            WORLD,
+        ]
+        .contains(name),
+        _ => false,
+    }
+}
+
+/// Copies the pages of the campaign in the folder `from` to the folder `to`.
+pub(crate) fn copy_pages(from: &Path, to: &Path) -> anyhow::Result<()> {
+    let mut files = own_files::of_campaign(from);
+    files.retain(|file| file.owner == from && kind(file) == Some(FileKind::Page));
+    files.iter().try_for_each(|file| copy(file, from, to, &ExportOptions::default()))
+}
+
+/// Copies `file`, which lies below `from`, to the same path below `to`, unless its kind is private and not
+/// included. Symbolic links are left out, because they may lead to any file.
+pub(crate) fn copy(
+    file: &OwnFile,
+    from: &Path,
+    to: &Path,
+    ExportOptions { include, link }: &ExportOptions,
+) -> anyhow::Result<()> {
+    let transfer = if *link { link_or_copy } else { copy_file };
+    let path = file.path();
+    let kind_of_entry = fs::symlink_metadata(&path)?.file_type();
+    match kind(file) {
+        Some(FileKind::Private(private)) if include.contains(&private) => {
+            let files = match kind_of_entry.is_dir() {
+                true => files_below(&path, usize::MAX)?,
+                false => Vec::from_iter(kind_of_entry.is_file().then_some(path)),
+            };
+            files.iter().try_for_each(|file| transfer(file, from, to))
+        }
+        None | Some(FileKind::Private(_)) => Ok(()),
+        _ if !kind_of_entry.is_file() => Ok(()),
+        _ if file.name == Path::new(WORLD) && !include.contains(&Private::MachineFiles) => {
+            let run = to.join(file.owner.strip_prefix(from)?);
+            repetition::copy_without_hashes(&file.owner, &run)
+        }
+        // A record grows in place, so a hard link would change the export later.
+        _ if file.name == Path::new(own_files::RECORD) => copy_file(&path, from, to),
+        _ => transfer(&path, from, to),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::run::records::own_files::tests::write;
+
+    #[test]
+    fn private_files_leave_only_on_request() {
+        let run = tempfile::tempdir().unwrap();
+        let private = ["calls.log", "nodes/n1/data/run.json", "trace.pcap", "world-files/ab12"];
+        write(run.path(), &private);
+        write(run.path(), &["run.json", "nodes/n1/log", "inside-compose.toml", "new-kind.bin"]);
+        std::os::unix::fs::symlink("trace.pcap", run.path().join("why.txt")).unwrap();
+        let exported = |included: &[Private]| {
+            let out = tempfile::tempdir().unwrap();
+            let options = ExportOptions { include: included.to_vec(), link: false };
+            for file in own_files::below(run.path()) {
+                copy(&file, run.path(), out.path(), &options).unwrap();
+            }
+            let files = files_below(out.path(), usize::MAX).unwrap();
+            let names = files.iter().map(|it| it.strip_prefix(&out).unwrap().to_str().unwrap());
+            Vec::from_iter(names).join(" ")
+        };
+        assert_eq!(exported(&[]), "run.json nodes/n1/log");
+        assert_eq!(exported(&[Private::Packets]), "run.json trace.pcap nodes/n1/log");
+        assert_eq!(
+            exported(&[Private::MachineFiles, Private::NodeData]),
+            "calls.log run.json nodes/n1/log nodes/n1/data/run.json world-files/ab12"
+        );
+    }
+}
