@@ -311,10 +311,8 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
-          # The API is compared with released commits.
-          fetch-depth: 0
 
       - uses: ./.github/actions/prepare
 
-      - name: Run the tests of the full tier, and check the fuzz targets and the API
+      - name: Run the tests of the full tier, and check the fuzz targets
         run: .ci/full

@@ -73,12 +73,6 @@ impl<K: Kv, A: Admin> Gateway<K, A> {
         Gateway { kv, admin, config, large_requests: None, unread: Unread::default() }
     }
 
-    /// Has no effect.
-    #[doc(hidden)]
-    pub fn on_loopback(self, _is_local: bool) -> Gateway<K, A> {
-        self
-    }
-
     /// Shares the limits of `api` for large bodies and unread replies.
     pub(crate) fn admitting(self, api: &Api) -> Gateway<K, A> {
         let (large_requests, unread) = (Some(api.large_requests.clone()), api.unread.clone());
