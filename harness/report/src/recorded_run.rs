@@ -100,7 +100,7 @@ impl RecordedRun {
             _ => RunFacts {
                 end: events.last().map_or(0, |event| event.time),
                 interrupted: true,
-                harness_failures: vec!["the harness was killed during the run".to_owned()],
+                harness_failures: vec!["the run was cut off by a kill or a full disk".to_owned()],
                 ..RunFacts::default()
             },
         };

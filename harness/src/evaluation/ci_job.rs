@@ -62,7 +62,7 @@ impl Evaluation {
             "An exact replay on another machine needs this build of Breakwater, the adapter file, and the \
              programs and files that the simulated run has read. Exports leave those files out, because they \
              may hold secrets. Install the same build of your system there, or request the files with \
-             `export --include machine-files` (`keep-files: true` in the GitHub action)."
+             the option --include machine-files of export, or the input keep-files of the GitHub action."
         } else {
             "An exact replay needs a simulated run, and these failures are from real runs. To try their \
              faults again on another machine, you need the adapter file and the same build of your system."

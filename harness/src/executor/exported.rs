@@ -1,21 +1,21 @@
 //! The one list of the files that may leave the machine. `site` and `export` use it, and the scripts for CI
 //! upload only what those commands write.
 //!
-//! A file leaves only if Breakwater has written it (see `own_files`) and this list names it. By default that
+//! A file leaves only if Breakwater has written it (see `own_files`) and [`kind`] names it. By default that
 //! is text which Breakwater or the system has printed. The list names what may leave, and not what must
 //! stay, so that a new kind of file stays until someone adds it here.
 
 use std::fs;
 use std::path::Path;
 
-use clap::{Args, ValueEnum};
-use record::commands;
+use clap::Args;
 
 use super::file_tree::{copy_file, files_below, link_or_copy};
 use super::folder::{INDEX, JUNIT, SUMMARY};
 use super::pool::{STDERR, STDOUT};
 use super::shards::{MERGED, SHARD};
 use crate::run::records::own_files::{self, OwnFile};
+use crate::run::records::run_files::{self, Private, RunFile};
 use crate::run::records::run_folder::CREATED;
 use crate::run::sealed_world::{kept_files, repetition};
 
@@ -34,17 +34,6 @@ pub(crate) enum FileKind {
     Private(Private),
 }
 
-/// The kinds of file that may contain secrets although no program has printed one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Private {
-    /// The programs and files that failed simulated runs have read, and their system calls
-    MachineFiles,
-    /// Packet captures
-    Packets,
-    /// The data directories and temporary files of nodes
-    NodeData,
-}
-
 /// What an export gets beyond the usual files, and how.
 #[derive(Debug, Default, Args)]
 pub(crate) struct ExportOptions {
@@ -59,17 +48,14 @@ pub(crate) struct ExportOptions {
 /// `None` for a file that never leaves.
 pub(crate) fn kind(file: &OwnFile) -> Option<FileKind> {
     let parts = Vec::from_iter(file.name.iter().map(|part| part.to_str().unwrap_or_default()));
-    let is_of_run = file.owner.join("run.json").exists();
     Some(match parts[..] {
         [own_files::RECORD] => FileKind::Record,
-        // `calls.log` and `variables.json` have hashes, from which a short secret can be recovered.
-        [kept_files::POOL | kept_files::FOLDER | sealed::CALLS | "variables.json"] => {
-            FileKind::Private(Private::MachineFiles)
-        }
-        [sealed::events::PACKETS] => FileKind::Private(Private::Packets),
-        ["nodes", _, "log"] => FileKind::Run,
-        ["nodes", _, _] => FileKind::Private(Private::NodeData),
-        _ if is_of_run => is_printed_by_run(&parts).then_some(FileKind::Run)?,
+        _ if file.owner.join("run.json").exists() => match run_files::kind(&file.name)? {
+            RunFile::Printed => FileKind::Run,
+            RunFile::Private(private) => FileKind::Private(private),
+            RunFile::Internal => return None,
+        },
+        [kept_files::POOL] => FileKind::Private(Private::MachineFiles),
         [INDEX | "findings.json" | "functions.txt"] | ["findings", _] => FileKind::Page,
         [STDOUT | STDERR | crate::scenario::FILE] => FileKind::Record,
         // The fault plans of the store's simulation.
@@ -78,44 +64,6 @@ pub(crate) fn kind(file: &OwnFile) -> Option<FileKind> {
         | ["sample", "report.html"] => FileKind::Record,
         _ => return None,
     })
-}
-
-fn is_printed_by_run(parts: &[&str]) -> bool {
-    match parts {
-        ["assertions", name] => name.ends_with(".jsonl"),
-        [commands::FOLDER, name] => name.ends_with(".stdout") || name.ends_with(".stderr"),
-        ["assertions", _, "sdk.jsonl"] | ["workloads", _, "workload.json" | "model.jq"] => true,
-        [name] => [
-            "clients.log",
-            commands::FILE,
-            "costs.json",
-            "facts.json",
-            "failures.json",
-            "history.jsonl",
-            JUNIT,
-            "latency.hlog",
-            "load.json",
-            "log-arrivals.jsonl",
-            "model.jq",
-            "node-checks.json",
-            "node-failures.json",
-            "output.txt",
-            "report.html",
-            resources::FILE,
-            "results.json",
-            "roles.jsonl",
-            "run.json",
-            crate::scenario::FILE,
-            "schedule.jsonl",
-            "shrunk.toml",
-            "trace.json",
-            "why.txt",
-            "workload.json",
-            WORLD,
-        ]
-        .contains(name),
-        _ => false,
-    }
 }
 
 /// Copies the pages of the campaign in the folder `from` to the folder `to`.

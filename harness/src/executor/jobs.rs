@@ -178,6 +178,11 @@ pub(crate) fn execute_queue(
             if run.interrupted && !matches!(run.exit, Exit::Invalid | Exit::NotRecovered) {
                 if run.has_results() {
                     run.remove();
+                } else if run.folder.as_deref().is_some_and(has_load) {
+                    let Job { name, seed, .. } = &running.job;
+                    platform::output::note(&format!(
+                        "stopped before its check: {name}, seed {seed}"
+                    ));
                 }
                 continue;
             }

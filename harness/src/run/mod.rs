@@ -39,6 +39,7 @@ use std::time::Duration;
 
 use check::budget::CheckBudget;
 use check::promise;
+use futures_util::future::OptionFuture;
 use nemesis::fault::Requirement;
 use platform::disk::Disks;
 use platform::namespaces::Entered;
@@ -145,9 +146,9 @@ pub(crate) fn begin(
     let group = format!("{}-{}", options.workload_names(), options.fault_names());
     let time = started.strftime("%Y%m%dT%H%M%SZ").to_string();
     let run_folder = RunFolder::create(&spec.out, &group, &time, options.seed)?;
-    if let Err(error) = files::link_latest(run_folder.root(), &run_folder.path()) {
+    if let Err(error) = records::run_folder::link_latest(run_folder.root(), &run_folder.path()) {
         // Only `exec` and `check` on the current run need the record.
-        tracing::warn!("{}", output::chain(&error));
+        tracing::warn!("{error:#}");
     }
     let mut info = run_info(options, platform, platform_notes, &run_folder, started);
     if options.needs(Requirement::Disk) {
@@ -258,8 +259,14 @@ pub(crate) async fn operate(
     }
     let live_run = announce(chosen, run_folder, &cluster)?;
     let setting = Setting { options, chosen, run_folder };
+    let (stop_watch, watch_stopped) = tokio::sync::oneshot::channel();
+    let watch = (!spec.is_sealed()).then(|| tokio::spawn(cluster.clone().watch(watch_stopped)));
     let mut recorded = record(setting, &system, &cluster, progress, stop.clone()).await;
+    drop(stop_watch);
+    let was_disk_full = matches!(OptionFuture::from(watch).await, Some(Ok(true)));
     if let Ok(recorded) = &mut recorded {
+        let full = "the disk with the results was full during the run";
+        recorded.facts.harness_failures.extend(was_disk_full.then(|| full.to_owned()));
         recorded.node_checks.extend(cluster.check_ends(&options.description()).await);
     }
     if spec.hold && recorded.is_ok() && !stop.requested() {

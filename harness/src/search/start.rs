@@ -27,6 +27,7 @@ use crate::outcome::Observations;
 use crate::run::prepare::fit::note_omitted_faults;
 use crate::run::prepare::subject::Subject;
 use crate::run::process::command_line;
+use crate::run::records::run_folder::link_latest;
 use crate::run::{RunSpec, World, random_seed};
 use crate::scheduling::{ControlGroup, DECIDING_MIN, Driver, EXPLAINING_MIN, GRACE};
 use crate::usage::{BadUsage, check_bug};
@@ -189,7 +190,7 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
     // Shards may share their --out.
     let first_run = hunted.findings.iter().find_map(|found| found.run.as_ref());
     if let Some(run) = first_run.filter(|_| spec.continued.is_none() && !is_shard) {
-        report::files::link_latest(&std::path::absolute(&spec.out)?, run)?;
+        link_latest(&std::path::absolute(&spec.out)?, run)?;
     }
     Ok(hunted)
 }

@@ -1,5 +1,7 @@
 //! The files of a suite's nights.
 
+use std::path::Path;
+
 use platform::output;
 use report::exit_code::Exit;
 use report::files;
@@ -13,7 +15,7 @@ use crate::executor::folder::{CampaignFolder, CampaignFolders, INDEX, JUNIT};
 use crate::executor::run_record::RunRecord;
 
 use crate::evaluation::Evaluation;
-use crate::run::records::own_files::claim;
+use crate::run::records::own_files::{claim, move_aside};
 
 pub(super) const RECORD: &str = "record.json";
 
@@ -82,13 +84,10 @@ impl Record {
         nights: &CampaignFolders,
         night: &CampaignFolder,
         earlier: &[NightRecord],
-    ) -> Result<(), files::WriteError> {
+    ) -> anyhow::Result<()> {
         let earlier = earlier.iter().map(|NightRecord { name, record }| Named { name, record });
         let all = [Named { name: night.name(), record: self }].into_iter().chain(earlier);
-        files::write_atomically(
-            &nights.path().join(trends::FILE),
-            trends::render(&self.suite, all).as_bytes(),
-        )
+        write_page(&nights.path().join(trends::FILE), &trends::render(&self.suite, all))
     }
 
     /// Writes the page and the JUnit file of this night, which is the newest, and the page of all.
@@ -107,12 +106,21 @@ impl Record {
             &self.suite,
             [(night.name(), self)].into_iter().chain(earlier),
         );
-        files::write_atomically(&nights.path().join(INDEX), page.as_bytes())?;
+        write_page(&nights.path().join(INDEX), &page)?;
         Ok(files::write_atomically(
             &claim(night.path.join(JUNIT))?,
             junit::render(self)?.as_bytes(),
         )?)
     }
+}
+
+/// Writes a page about all executions of a suite. Their parent folder has no record of files, but each page
+/// of Breakwater says in its footer who wrote it.
+fn write_page(path: &Path, page: &str) -> anyhow::Result<()> {
+    if !std::fs::read_to_string(path).is_ok_and(|old| old.contains("<footer>Breakwater")) {
+        move_aside(path)?;
+    }
+    Ok(files::write_atomically(path, page.as_bytes())?)
 }
 
 /// The records of these nights with the names of their folders, newest first. Unreadable records, and

@@ -319,6 +319,16 @@ fn open(
         // It may have changed before the lock was taken.
         return Ok(Open { record: Record::read(&night)?, night, earlier, _lock: lock });
     }
+    let unfinished = newest.map(|it| &earlier[it]).filter(|it| it.record.finished.is_none());
+    if let Some(NightRecord { name, .. }) = unfinished.filter(|_| !spec.fresh) {
+        output::note(&format!(
+            "warning: the unfinished suite run {} had other cases, another seed or another version, so it is \
+             not continued, and its failures do not count here\n\
+             hint: `{} report RUN` checks a run that was cut off",
+            home.campaign(name).path.display(),
+            record::program::command()
+        ));
+    }
     let night = home.create()?;
     let lock = FolderLock::take(&night.path)?;
     let record = Record {

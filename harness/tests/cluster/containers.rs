@@ -141,8 +141,10 @@ fn no_file_has_the_value_of_a_variable() {
         .filter(|run| !run.contains('\n'))
         .unwrap_or_else(|| panic!("only the command has written it: {found}"));
 
-    let replay = format!("replay site{run}");
-    project.expect(1, &replay, &["history.jsonl  the same, byte for byte"]);
+    project.expect(1, &format!("replay site{run}"), &["history.jsonl  the same, byte for byte"]);
+    // Even a short hash gives a short secret away.
+    assert!(!project.dir.path().join(format!("site{run}/variables.json")).exists());
+    let replay = format!("replay results{run}");
     project.write(".env", "PASSWORD=another");
     project.expect(
         1,

@@ -67,7 +67,7 @@ fn killed(platform: &str, victim: fn(&Running<'_>) -> Pid) {
     let check = dir.expect_run(0, &["check", run.path()]);
     assert!(check.stderr.contains("is truncated and was left out"), "{}", check.stderr);
     let report = dir.expect_run(255, &["report", run.path()]);
-    let failure = "the harness was killed during the run";
+    let failure = "the run was cut off by a kill or a full disk";
     assert!(report.stdout.contains(failure), "{}", report.stdout);
     assert!(run.text("report.html").contains(failure));
     let results = run.json("results.json");

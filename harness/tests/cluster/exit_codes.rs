@@ -178,8 +178,9 @@ fn a_search_without_verdicts() {
 
 fn a_stopped_search() {
     let dir = folder_with("correct");
-    let running = start(&dir, &format!("{HUNT} --world=sealed --budget=1h"));
+    let mut running = start(&dir, &format!("{HUNT} --world=sealed --budget=1h"));
     let night = night(&dir, "hunt", "hunt.json");
+    assert!(running.until("a run is saved", |_| json(&night.join("hunt.json"))["runs"] != 0));
     let again = format!("hunt --continue={} --world=sealed --jobs=1", night.display());
     assert!(beside(&dir, &again).contains("another process is already writing results to"));
     kill(running.pid(), Signal::SIGTERM).expect("it runs");

@@ -434,7 +434,6 @@ fn a_search_is_continued() {
     // The grace lets the last run end on a busy machine.
     let limits =
         ["--world=sealed", "--side-by-side=1", "--time-limit=7s", "--budget=10s", "--grace=5m"];
-    // A finding would add the folders of its experiments.
     let first = dir.run(
         &[
             &["hunt", "--system=etcd", "--seed=1", "--workload=register", "--faults=partition"][..],
@@ -444,7 +443,8 @@ fn a_search_is_continued() {
     );
     let (_, folder) = first.stdout.rsplit_once("--continue ").expect("a command");
     let folder = dir.path().join(folder.trim());
-    let runs = || fs::read_dir(folder.join("runs")).expect("it has runs").count();
+    let runs =
+        || crate::nights::json(&folder.join("hunt.json"))["runs"].as_u64().expect("a number");
     let before = runs();
     let second =
         dir.run(&[&["hunt", "--continue", &folder.to_string_lossy()][..], &limits].concat());

@@ -19,10 +19,11 @@ const SCRIPT: &str = r#"
 echo made-up-key >key; chmod 600 key; echo made-up-password >password
 export TOKEN=made-up-variable
 echo 'node.env = { TOKEN = "made-up-variable" }' >>mine.toml
+sed -i 's/fault = .*/fault = [{ name = "a", sealed = true, install = ["true", "made-up-variable"], heal = ["true"] }]/' mine.toml
 cat >n.toml <<'END'
 reruns = 0
 options = { adapter = "mine.toml", world = "simulated", nodes = 1, rate = 30, time-limit = "3s" }
-matrix = [{ workloads = ["register"], faults = ["none"], options = [{ step = "1s for 500ms: kill" }] }]
+matrix = [{ workloads = ["register"], faults = ["none"], options = [{ step = ["1s for 500ms: kill", "2s for 9ms: command a"] }] }]
 END
 cat >harness <<'END'
 #!/bin/sh

@@ -115,7 +115,7 @@ impl Fault for Command {
             return administrative::install(context, &fault.name, rng, record);
         };
         let hint = if is_sealed && !fault.is_drawn_sealed() { SEALED_HINT } else { "" };
-        record.parameters = json!({ "install": commands.install, "heal": commands.heal });
+        record.parameters = json!({ "name": fault.name });
         record.installed_time = Some(context.now());
         let mut seen = perform(&commands.install);
         if let Observation::Unconfirmed { reason, .. } = &mut seen {
@@ -154,9 +154,9 @@ impl ActiveFault for Broken {
     }
 }
 
-/// Runs a command to its end.
+/// Runs a command to its end. The record names only its program, because arguments may be passwords.
 fn perform(argv: &[String]) -> Observation {
-    let command = argv.join(" ");
+    let command = argv.first().map_or("", String::as_str);
     let finished = short_command::run(argv, LIMIT).map(|finished| {
         finished.stderr.lines().for_each(platform::output::note);
         (finished.status, finished.stdout.chars().take(OUTPUT_MAX).collect::<String>())
@@ -215,7 +215,7 @@ mod tests {
         let Observation::Unconfirmed { reason, evidence } = shell("echo no; exit 3") else {
             panic!("it failed")
         };
-        assert!(reason.ends_with("ended with status 3"), "{reason}");
+        assert_eq!(reason, "`sh` ended with status 3");
         assert_eq!(evidence["output"], "no");
         let absent = perform(&["/no/such/program".to_owned()]);
         assert!(

@@ -70,7 +70,7 @@ impl Part {
         }
         own_files::add(campaign, Path::new(RUNS).join(name))?;
         let files = own_files::below(&from).into_iter().map(|file| file.path());
-        import(&from, files.filter(|path| !node_data::is_data_folder(path)), &to)
+        import(&from, files.filter(|it| !(it.is_dir() && node_data::is_data_folder(it))), &to)
     }
 
     /// Adds the node data to a run that [`Part::import_run`] has imported. Returns whether the run has any.

@@ -53,7 +53,9 @@ pub(crate) fn examine_nodes(folder: &Path) -> anyhow::Result<Vec<Failure>> {
     if let Ok(failures) = serde_json::from_slice(&stored) {
         return Ok(failures);
     }
-    let failures = find_failures(folder)?;
+    let mut failures = find_failures(folder)?;
+    // The nodes share their disk with the results, so a full disk may have cut the run and its notes off.
+    failures.retain(|failure| !failure.sentence().contains("No space left on device"));
     crashes::write_of_nodes(folder, &failures)?;
     Ok(failures)
 }

@@ -6,4 +6,5 @@ pub(crate) mod live_run;
 pub(crate) mod own_files;
 pub(crate) mod recorded_images;
 pub(crate) mod recorded_variables;
+pub(crate) mod run_files;
 pub(crate) mod run_folder;

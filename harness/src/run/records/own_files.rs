@@ -7,8 +7,8 @@
 //! …/20270104T021700Z-7/breakwater-files.jsonl            "history.jsonl", "nodes/n1/data"
 //! ```
 //!
-//! A path is recorded before its file is written, so a kill leaves no unknown file behind. A listed folder
-//! that has no record of its own, such as a run in progress, belongs to Breakwater as a whole.
+//! A path is recorded before its file is written, so a kill leaves no unknown file behind. Only a run
+//! writes its record when it ends. Until then, and for runs of version 0.3.0, `run_files` tells its files.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -18,6 +18,7 @@ use std::path::{Component, Path, PathBuf};
 use anyhow::Context;
 use platform::output;
 
+use super::run_files;
 use super::run_folder::CREATED;
 use crate::run::sealed_world::kept_files;
 
@@ -54,17 +55,23 @@ pub(crate) fn claim(path: PathBuf) -> anyhow::Result<PathBuf> {
     if is_listed(&owner, &name) {
         return Ok(path);
     }
+    move_aside(&path)?;
+    append(&owner, &[name])?;
+    Ok(path)
+}
+
+/// Renames the user's file at `path`, if there is one, because Breakwater needs that name.
+pub(crate) fn move_aside(path: &Path) -> anyhow::Result<()> {
     if path.symlink_metadata().is_ok() {
         let aside = path.with_added_extension(format!("yours-{}", crate::run::random_seed()));
-        fs::rename(&path, &aside).with_context(|| format!("cannot rename {}", path.display()))?;
+        fs::rename(path, &aside).with_context(|| format!("cannot rename {}", path.display()))?;
         output::note(&format!(
             "warning: Breakwater needs the name {}, so your file is now {}",
             path.display(),
             aside.display()
         ));
     }
-    append(&owner, &[name])?;
-    Ok(path)
+    Ok(())
 }
 
 /// Lists `name`, which Breakwater has just created in `folder`, if that folder has a record.
@@ -185,37 +192,67 @@ fn read(folder: &Path) -> Option<Vec<PathBuf>> {
 }
 
 fn list(owner: &Path, names: Vec<PathBuf>, files: &mut Vec<OwnFile>) {
-    // A record may come from another machine, and must not lead out of its folder.
-    let is_inside = |name: &PathBuf| {
-        name.file_name().is_some()
-            && name.components().all(|part| matches!(part, Component::Normal(_)))
-            && name.ancestors().skip(1).all(|it| it == "" || is_folder(&owner.join(it)))
-    };
-    for name in names.into_iter().filter(is_inside) {
-        visit(owner, name, files);
+    // A record may come from another machine, and must lead out of its folder neither by `..` nor by a link.
+    let is_inside =
+        |name: &&PathBuf| name.components().all(|it| matches!(it, Component::Normal(_)));
+    let is_of_run = is_run(owner);
+    for name in names.iter().filter(is_inside).filter(|name| name.file_name().is_some()) {
+        let mut parents = Vec::from_iter(name.ancestors().skip(1).filter(|it| *it != ""));
+        parents.reverse();
+        let reached = parents.iter().take_while(|it| is_folder(&owner.join(it))).count();
+        let path = owner.join(name);
+        if reached < parents.len() || path.symlink_metadata().is_err() {
+            // The file is gone, and may have left an empty folder behind.
+            let left = parents[..reached].last().filter(|it| is_empty(&owner.join(it)));
+            files.extend(left.map(|name| OwnFile { owner: owner.into(), name: name.into() }));
+        } else if is_of_run && is_plain_folder(owner, name) && !has_record(&path) && !is_run(&path)
+        {
+            // A run lists such a folder only if it was empty, so whatever it has now is the user's.
+        } else {
+            visit(owner, name.clone(), files);
+        }
     }
 }
 
+/// Finds the files in a `folder` that has no record. In a run, only the names that runs use count, because
+/// the user may have saved notes there while it ran.
 fn walk(owner: &Path, folder: &Path, files: &mut Vec<OwnFile>) {
+    let is_run = is_run(owner);
     for child in children(folder) {
-        visit(owner, child.strip_prefix(owner).unwrap_or(&child).to_owned(), files);
+        let name = child.strip_prefix(owner).unwrap_or(&child);
+        if !is_run || run_files::kind(name).is_some() {
+            visit(owner, name.to_owned(), files);
+        }
     }
 }
 
 fn visit(owner: &Path, name: PathBuf, files: &mut Vec<OwnFile>) {
     let path = owner.join(&name);
-    let Ok(metadata) = path.symlink_metadata() else { return };
-    // The names of kept files are hashes of their content, and a node may give its files any name.
-    let is_one_piece = name.ends_with(kept_files::FOLDER)
-        || name.ends_with(kept_files::POOL)
-        || name.iter().nth_back(2).is_some_and(|part| part == "nodes");
-    if !metadata.is_dir() || is_one_piece || children(&path).is_empty() {
-        files.push(OwnFile { owner: owner.to_owned(), name });
-    } else if has_record(&path) || path.join("run.json").exists() {
+    if !is_plain_folder(owner, &name) {
+        files.push(OwnFile { owner: owner.into(), name });
+    } else if has_record(&path) || is_run(&path) {
         files.append(&mut below(&path));
     } else {
         walk(owner, &path, files);
     }
+}
+
+/// Whether `name` is a folder with entries that are listed one by one.
+fn is_plain_folder(owner: &Path, name: &Path) -> bool {
+    // The names of kept files are hashes of their content, and a node may give its files any name.
+    let is_one_piece = name.ends_with(kept_files::FOLDER)
+        || name.ends_with(kept_files::POOL)
+        || name.iter().nth_back(2).is_some_and(|part| part == "nodes");
+    let path = owner.join(name);
+    !is_one_piece && is_folder(&path) && !is_empty(&path)
+}
+
+fn is_empty(folder: &Path) -> bool {
+    fs::read_dir(folder).is_ok_and(|mut entries| entries.next().is_none())
+}
+
+fn is_run(folder: &Path) -> bool {
+    folder.join("run.json").exists()
 }
 
 /// The files of a campaign whose release kept no record, as far as its other files tell.
@@ -285,9 +322,14 @@ pub(crate) mod tests {
     /// Removes the campaign in `root`, and returns the files that are left.
     fn left_after_removal(root: &Path) -> Vec<String> {
         remove(root, &of_campaign(root)).unwrap();
-        let mut left = Vec::new();
-        walk(root, root, &mut left);
-        Vec::from_iter(left.iter().map(|it| it.name.display().to_string()))
+        let (mut left, mut waiting) = (Vec::new(), children(root));
+        while let Some(path) = waiting.pop() {
+            match is_folder(&path) {
+                true => waiting.extend(children(&path)),
+                false => left.insert(0, path.strip_prefix(root).unwrap().display().to_string()),
+            }
+        }
+        left
     }
 
     #[test]
@@ -301,8 +343,19 @@ pub(crate) mod tests {
             add(&slot, "set/1").unwrap();
             write(&slot, &["stdout.txt", "set/1/run.json", "set/1/nodes/n1/data/wal"]);
         }
-        record_run(&root.join("runs/ended/set/1"));
-        let own = ["adapter-2.toml", "findings/2.md", "runs/ended/set/1/why.txt", "runs/notes"];
+        let ended = root.join("runs/ended/set/1");
+        fs::create_dir_all(ended.join("assertions/n1")).unwrap();
+        write(&ended, &["nodes/n1/saved-during-the-run"]);
+        record_run(&ended);
+        let own = [
+            "adapter-2.toml",
+            "findings/2.md",
+            "runs/ended/set/1/assertions/n1/notes",
+            "runs/ended/set/1/nodes/n1/saved-during-the-run",
+            "runs/ended/set/1/why.txt",
+            "runs/killed/set/1/notes",
+            "runs/notes",
+        ];
         write(root, &own);
         assert_eq!(left_after_removal(root), own);
     }

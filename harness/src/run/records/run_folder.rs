@@ -14,6 +14,15 @@ pub struct RunFolderError {
     source: io::Error,
 }
 
+/// Points the link `latest` in the folder `root` to the folder of a run. A user's file there is renamed.
+pub(crate) fn link_latest(root: &Path, run: &Path) -> anyhow::Result<()> {
+    let link = root.join("latest");
+    if link.symlink_metadata().is_ok_and(|found| !found.is_symlink()) {
+        super::own_files::move_aside(&link)?;
+    }
+    Ok(report::files::link_latest(root, run)?)
+}
+
 /// The folder of one run.
 #[derive(Debug, Clone)]
 pub struct RunFolder {

@@ -19,8 +19,6 @@ use crate::run::nodes::cluster::Cluster;
 
 /// Interval between two looks at the logs, and so the precision of the times.
 const INTERVAL: Duration = Duration::from_millis(20);
-/// Interval between two looks for nodes that have exited, which a run that is cut off must have noted.
-const EXIT_INTERVAL: Duration = Duration::from_millis(200);
 /// Interval between two requests to the tracer of a sealed world, which has noted the exact times.
 const TRACER_INTERVAL: Duration = Duration::from_millis(500);
 /// Most records of a run, about 30 MB. Later lines have their own times only.
@@ -99,16 +97,11 @@ impl Growth {
         began: Instant,
         mut stopped: oneshot::Receiver<()>,
     ) -> io::Result<QuietParts> {
-        let mut next_look_for_exits = began;
         while self.count < ARRIVALS_MAX {
             for &node in cluster.nodes() {
                 let Ok(log) = std::fs::metadata(cluster.log(node)) else { continue };
                 let is_after_trigger = cluster.had_triggered_fault.load(Ordering::Relaxed);
                 self.note(node, log.len(), began.elapsed(), is_after_trigger)?;
-            }
-            if Instant::now() >= next_look_for_exits {
-                next_look_for_exits = Instant::now() + EXIT_INTERVAL;
-                cluster.note_exits();
             }
             if tokio::time::timeout(INTERVAL, &mut stopped).await.is_ok() {
                 break;

@@ -170,6 +170,7 @@ fn run_files(
     anyhow::ensure!(run.is_dir(), "its folder is gone");
     let mut files = own_files::below(&run);
     files.retain(|file| file.owner == run && exported::kind(file) == Some(FileKind::Run));
+    files.retain(|file| file.path().is_file());
     let size = install::size_of(&Vec::from_iter(files.iter().map(OwnFile::path)), results)?;
     anyhow::ensure!(size <= spare_bytes(site), "the disk is nearly full");
     anyhow::ensure!(

@@ -234,6 +234,9 @@ fn hint(error: &CtlError) -> &'static str {
 
     let CtlError::Client(error) = error else { return "" };
     match error.failure().kind {
+        _ if error.to_string().contains(proto::status::DIFFERENT_CLUSTERS) => {
+            "\nhint: `ctl status` shows the cluster of each endpoint"
+        }
         None => "\nhint: do the nodes run, and are --endpoints and the TLS options right?",
         Some(ErrorKind::Unauthenticated) => "\nhint: give a token with --token-file",
         Some(ErrorKind::PermissionDenied) => "\nhint: this needs a token with another role",
