@@ -61,8 +61,10 @@ jobs:
         with:
           in-build-image: "true"
 
-      - name: Build the harness for Ubuntu 22.04, Debian 12 and newer
-        run: deploy/in-build-image cargo build --locked --profile checked -p harness --bin harness
+      # With another C library a simulated run takes another course, and the artifacts have none of the runner's
+      # files. A static program replays the store's runs exactly on other distributions.
+      - name: Build a static harness
+        run: deploy/in-build-image cargo rustc --locked --profile checked -p harness --bin harness -- -C target-feature=+crt-static
 
       - name: Cache the program, which may become the last good one
         if: github.ref == 'refs/heads/main'
@@ -112,7 +114,7 @@ jobs:
         run: |
           trap 'git checkout --quiet --force "$GITHUB_SHA"' EXIT
           cargo --version || rustup toolchain install
-          "$RUNNER_TEMP/in-build-image" cargo build --locked --profile checked -p harness --bin harness
+          "$RUNNER_TEMP/in-build-image" cargo rustc --locked --profile checked -p harness --bin harness -- -C target-feature=+crt-static
 
       - name: Cache it again
         if: steps.rebuilt.outcome == 'success'
