@@ -383,6 +383,8 @@ impl<'a, T> Pool<'a, T> {
             self.signal(signal);
         }
         while let Some((_, run)) = self.next_in_order(|| Ok(None))? {
+            // The processes of a run that was just killed may still be writing files.
+            run.folder.iter().for_each(|folder| drop(std::fs::remove_dir_all(folder)));
             run.remove();
         }
         Ok(())

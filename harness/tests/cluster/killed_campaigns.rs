@@ -36,8 +36,7 @@ reruns = 0
 options = { adapter = "mine.toml", nodes = 1, keys = 1, rate = 30, time-limit = "1s" }
 matrix = [{ workloads = ["register"], faults = ["none"], seeds = 4 }]
 "#;
-const HUNT: &str =
-    "hunt --adapter=mine.toml --world=real --faults=none --time-limit=1s --budget=16s --jobs=1";
+const HUNT: &str = "hunt --adapter=mine.toml --world=real --faults=none --time-limit=1s --jobs=1";
 
 fn start<'a>(dir: &'a TestFolder, line: &str) -> Running<'a> {
     dir.start(&Vec::from_iter(line.split(' ')))
@@ -46,7 +45,7 @@ fn start<'a>(dir: &'a TestFolder, line: &str) -> Running<'a> {
 /// Ends the command with SIGKILL, or with two Ctrl-C.
 fn abort(mut running: Running<'_>, is_killed: bool) {
     let mut signal = |signal| {
-        // The command may have ended by itself.
+        // The first Ctrl-C may have ended the command.
         let _ = kill(running.pid(), signal);
         // Two signals count as one unless they are a tenth of a second apart.
         let later = Instant::now() + Duration::from_millis(150);
@@ -81,9 +80,10 @@ fn at_a_random_moment(seed: u64) {
         }
         !panics.borrow().is_empty()
     };
-    let mut running = start(&dir, &line);
+    // With this budget, the command cannot end before the kill.
+    let mut running = start(&dir, &format!("{line} --budget=1h"));
     assert!(running.until("a node panics", |_| has_panics()));
-    let delay = stream(seed, "moment") % if is_suite { 1_500 } else { 5_000 };
+    let delay = stream(seed, "moment") % if is_suite { 3_000 } else { 6_000 };
     let moment = Instant::now() + Duration::from_millis(delay);
     running.until("the moment", |_| has_panics() && Instant::now() >= moment);
     abort(running, !stream(seed, "signal").is_multiple_of(3));
@@ -100,8 +100,9 @@ fn at_a_random_moment(seed: u64) {
         only.clone()
     };
     if !is_suite && !is_shard {
-        line = format!("hunt --budget=0s --explain-budget=0s --continue={}", campaign().display());
+        line = format!("hunt --explain-budget=0s --continue={}", campaign().display());
     }
+    line += if is_suite { "" } else { " --budget=0s" };
     expect(&dir, 1, &line, "");
     if is_shard {
         expect(&dir, 1, "merge results", "");

@@ -66,6 +66,14 @@ const INTERNAL: [&str; 8] = [
     "waiting.txt",
 ];
 
+/// Whether `name` is that of a temporary file, such as `.run.json.4711`, which a kill has left behind.
+fn is_half_written(name: &str) -> bool {
+    let parts = name.strip_prefix('.').and_then(|name| name.rsplit_once('.'));
+    parts.is_some_and(|(name, process)| {
+        process.parse::<u32>().is_ok() && kind(name.as_ref()).is_some()
+    })
+}
+
 /// The kind of the file with the path `name` in the folder of a run. `None` if no run writes such a file.
 pub(crate) fn kind(name: &Path) -> Option<RunFile> {
     let parts = Vec::from_iter(name.iter().map(|part| part.to_str().unwrap_or_default()));
@@ -84,7 +92,7 @@ pub(crate) fn kind(name: &Path) -> Option<RunFile> {
         }
         [sealed::events::PACKETS] => RunFile::Private(Private::Packets),
         ["nodes", _, "data" | "tmp" | "disk" | "backing"] => RunFile::Private(Private::NodeData),
-        [name] if INTERNAL.contains(&name) => RunFile::Internal,
+        [name] if INTERNAL.contains(&name) || is_half_written(name) => RunFile::Internal,
         ["nodes", _, "migrated" | "container-files" | "copy-of"]
         | ["nodes" | "workloads"]
         | ["nodes" | "workloads", _]

@@ -41,7 +41,6 @@ impl RunFolder {
         let error = |path: &Path, source| RunFolderError { path: path.to_owned(), source };
         let root = std::path::absolute(root).map_err(|source| error(root, source))?;
         let parent = root.join(group);
-        std::fs::create_dir_all(&parent).map_err(|source| error(&parent, source))?;
         let base = format!("{time}-{seed}");
         // Runs of the same second and seed get a suffix.
         for attempt in 1..=100 {
@@ -51,12 +50,11 @@ impl RunFolder {
             };
             let name = format!("{group}/{folder_name}");
             let path = root.join(&name);
+            super::own_files::add(&root, &name)
+                .map_err(|reason| error(&path, io::Error::other(format!("{reason:#}"))))?;
+            std::fs::create_dir_all(&parent).map_err(|source| error(&parent, source))?;
             match std::fs::create_dir(&path) {
-                Ok(()) => {
-                    super::own_files::add(&root, &name)
-                        .map_err(|reason| error(&path, io::Error::other(format!("{reason:#}"))))?;
-                    return Ok(RunFolder { root, name });
-                }
+                Ok(()) => return Ok(RunFolder { root, name }),
                 Err(source) if source.kind() == io::ErrorKind::AlreadyExists => {}
                 Err(source) => return Err(error(&path, source)),
             }
