@@ -287,7 +287,9 @@ fn of_released_campaign(folder: &Path) -> Vec<PathBuf> {
         let mut commands = search.split("--plan ").skip(1).flat_map(|rest| rest.split('"').next());
         let is_plan = end.ends_with(".toml") && commands.any(|it| it.contains(&end));
         // The folder of a child process has its output, and that of negative controls has their options.
-        if is_plan || ["stderr.txt", "specs.json"].iter().any(|it| path.join(it).exists()) {
+        let is_of_process = name.starts_with("runs") && path.join("stderr.txt").exists();
+        let is_of_controls = end.starts_with("/controls") && path.join("specs.json").exists();
+        if is_plan || is_of_process || is_of_controls {
             names.push(name.to_owned());
         }
     }
@@ -367,7 +369,8 @@ pub(crate) mod tests {
         write(root, &["findings/1.html", "findings/1.md", "terms-7.toml", "runs/a/stderr.txt"]);
         let search = r#"{"command": "explore --plan /x/terms-7.toml", "adapter": "/a-2.toml"}"#;
         fs::write(root.join("hunt.json"), search).unwrap();
-        let own = ["a-2.toml", "findings/3.html", "runs/copy/log"];
+        let own =
+            ["a-2.toml", "findings/3.html", "mine/specs.json", "mine/stderr.txt", "runs/copy/log"];
         write(root, &own);
         assert_eq!(left_after_removal(root), own);
     }
