@@ -254,8 +254,6 @@ pub(crate) fn crash_points(runs: &ChildRuns, args: &CrashPointsSpec) -> anyhow::
     }
     let folder = std::path::absolute(&args.run)?.join("crash-points");
     let _lock = FolderLock::create(&folder)?;
-    own_files::adopt_campaign(&folder)?;
-    own_files::create(&folder, &[])?;
     // The description may have moved since the run.
     let adapter = rerun::unchanged(&args.run)?.adapter.clone();
     let subject =
@@ -278,6 +276,8 @@ pub(crate) fn crash_points(runs: &ChildRuns, args: &CrashPointsSpec) -> anyhow::
     let can_run = untested.check_run(&Machine::probe(Some(&folder))?, &spec, &subject.description);
     // The crash point is the trigger of a finding, so the driver gets no experiments.
     let mut driver = Driver::new(runs, &folder, campaign, |_| {})?;
+    // `prune` must find this folder in the record of the run.
+    own_files::create(&folder, &[])?;
     driver.jobs = jobs;
     let length = (spec.time_limit / 4).min(LENGTH_MAX);
     let end = spec.time_limit - length * 3 / 2;

@@ -17,9 +17,7 @@ use super::shards::{MERGED, SHARD};
 use crate::run::records::own_files::{self, OwnFile};
 use crate::run::records::run_files::{self, Private, RunFile};
 use crate::run::records::run_folder::CREATED;
-use crate::run::sealed_world::{kept_files, repetition};
-
-const WORLD: &str = "world.json";
+use crate::run::sealed_world::{WORLD, kept_files, repetition};
 
 /// The kinds of file that may leave.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,7 +32,7 @@ pub(crate) enum FileKind {
     Private(Private),
 }
 
-/// What an export gets beyond the usual files, and how.
+/// The options that add private files to an export, or link its files.
 #[derive(Debug, Default, Args)]
 pub(crate) struct ExportOptions {
     /// Also copy these kinds of file, which may contain secrets; separated by commas
@@ -50,7 +48,7 @@ pub(crate) fn kind(file: &OwnFile) -> Option<FileKind> {
     let parts = Vec::from_iter(file.name.iter().map(|part| part.to_str().unwrap_or_default()));
     Some(match parts[..] {
         [own_files::RECORD] => FileKind::Record,
-        _ if file.owner.join("run.json").exists() => match run_files::kind(&file.name)? {
+        _ if own_files::is_run(&file.owner) => match run_files::kind(&file.name)? {
             RunFile::Printed => FileKind::Run,
             RunFile::Private(private) => FileKind::Private(private),
             RunFile::Internal => return None,

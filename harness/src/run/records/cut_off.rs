@@ -28,7 +28,7 @@ use crate::run::prepare::subject::Subject;
 /// The file with the [`NodeNotes`] of each node, by its number. A complete run deletes it.
 pub(in crate::run) const NOTES: &str = "node-notes.json";
 
-/// What a running harness knows about a node, and the node's log does not tell.
+/// The facts about a node that the running harness knows and the node's log lacks.
 #[derive(Default, Serialize, Deserialize)]
 pub(in crate::run) struct NodeNotes {
     pub(in crate::run) expected: Expected,

@@ -74,7 +74,7 @@ pub(crate) fn move_aside(path: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Lists `name`, which Breakwater has just created in `folder`, if that folder has a record.
+/// Lists `name`, a new path in `folder`, if that folder has a record.
 pub(crate) fn add(folder: &Path, name: impl AsRef<Path>) -> anyhow::Result<()> {
     if has_record(folder) { append(folder, &[name]) } else { Ok(()) }
 }
@@ -88,7 +88,7 @@ pub(crate) fn record_run(run: &Path) {
     walk(run, run, &mut files);
     let names = files.iter().flat_map(|file| file.path().strip_prefix(run).map(Path::to_owned));
     if append(run, &Vec::from_iter(names)).is_err() {
-        // Without a record the whole folder counts, which is closer to the truth than a part of the list.
+        // Without a record the names of the files count, which misses fewer than a part of the list.
         let _ = fs::remove_file(run.join(RECORD));
     }
 }
@@ -98,7 +98,7 @@ pub(crate) fn adopt_campaign(folder: &Path) -> anyhow::Result<()> {
     if has_record(folder) { Ok(()) } else { append(folder, &of_released_campaign(folder)) }
 }
 
-pub(crate) fn has_record(folder: &Path) -> bool {
+fn has_record(folder: &Path) -> bool {
     folder.join(RECORD).is_file()
 }
 
@@ -251,7 +251,7 @@ fn is_empty(folder: &Path) -> bool {
     fs::read_dir(folder).is_ok_and(|mut entries| entries.next().is_none())
 }
 
-fn is_run(folder: &Path) -> bool {
+pub(crate) fn is_run(folder: &Path) -> bool {
     folder.join("run.json").exists()
 }
 

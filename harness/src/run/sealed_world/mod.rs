@@ -28,5 +28,5 @@ mod summary;
 
 pub(crate) use inside::{is_inside, platform_inside, run as run_inside};
 pub(crate) use observation::{Observation, observed};
-pub(crate) use outside::{is_harness_inside, on_machine, run, run_command, spec_inside};
+pub(crate) use outside::{WORLD, is_harness_inside, on_machine, run, run_command, spec_inside};
 pub(crate) use refusals::{check, check_run};
