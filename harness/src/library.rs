@@ -28,8 +28,7 @@ use crate::explain::shrink::{ShrinkSpec, Shrunk, shrink};
 use crate::explain::why::{Explained, WhySpec, why};
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::process::command_line::{self, EMBEDDED};
-use crate::run::process::start;
-use crate::run::{Finished, RunSpec, tally_of};
+use crate::run::{Finished, RunSpec};
 use crate::search::{self, HuntSpec, Hunted};
 use crate::usage::{BadUsage, bad_usage};
 
@@ -188,8 +187,9 @@ fn work_for_parent(registry: Registry, task: &str) -> anyhow::Result<i32> {
     registry.install()?;
     match serde_json::from_str(task).map_err(bad_usage)? {
         Task::Run(spec) => {
-            let finished = start::run(ResolvedRun::resolve_own(spec.quiet(true).json(false))?)?;
-            answer(&finished, &tally_of(finished.as_ref()))
+            let run = ResolvedRun::resolve_own(spec.quiet(true).json(false))?;
+            let (finished, tally) = crate::executor::earlier_runs::and_main_run(run)?;
+            answer(&finished, &tally)
         }
         Task::Hunt(spec) => search::hunt(&spec).and_then(|hunted| answer(&hunted, &hunted.tally)),
         Task::Shrink(spec) => {

@@ -9,6 +9,7 @@ use workloads::checker::{Check, CounterexampleOperation, Verdict};
 use workloads::history::Event;
 
 use crate::assertions::Assertions;
+use crate::checklist::{self, ASSERTIONS, BASELINE, CONTROL, CONTROL_FILE, CRASH};
 use crate::effects::RunEffects;
 use crate::exit_code::{Exit, Tally};
 use crate::figures::{Figures, Measurement, Recording, Scope};
@@ -19,9 +20,6 @@ use crate::{
     background, combined, coverage, disk_losses, foreign_answer, measure, node_log, operations,
     recovery_check, run_checks, words,
 };
-
-/// The name of the unknown check of a run that was stopped early. Other runs do not have it.
-pub const COMPLETE: &str = "complete";
 
 /// Judges a run. `checks` are those of the workload, already run on the history; this function adds
 /// the checks of the run itself (`complete`, `faults`, `exercised-under-fault`, `crash`).
@@ -99,12 +97,21 @@ pub fn judge<'a>(
     if checks.is_empty() {
         checks.push(run_checks::nothing_judged());
     }
-    checks.extend(run_checks::complete(facts));
     let assertions = folder.map(Assertions::read).unwrap_or_default();
-    checks.extend(assertions.check());
+    checks.push(run_checks::complete(run, facts));
+    if run.checklist.has(ASSERTIONS) || assertions.are_reported() {
+        checks.push(assertions.check());
+    }
     checks.push(run_checks::faults(run, &fault_counts, faults));
-    checks.extend(run_checks::exercised_under_fault(run, &windows, &operations));
-    checks.extend(run_checks::crash(run, facts, folder.map(node_log::counts)));
+    if !run_checks::requested_kinds(run).is_empty() {
+        checks.push(run_checks::exercised_under_fault(run, &windows, &operations));
+    }
+    if run.checklist.has(BASELINE) {
+        checks.push(measurement.baseline_check());
+    }
+    if run.checklist.has(CRASH) || run.system != "external" || !facts.node_findings.is_empty() {
+        checks.push(run_checks::crash(facts, folder.map(node_log::counts)));
+    }
     checks.extend(measurement.limit_checks(run));
 
     let operations = operations::measured(operations);
@@ -118,6 +125,11 @@ pub fn judge<'a>(
 
     let mut recovery = recovery_check::judge(facts, &measurement, &operations);
     checks.extend(recovery_check::excuse_starved(&mut recovery, facts, &measurement));
+    if run.options[CONTROL].is_string() {
+        let is_broken = folder.is_some_and(|folder| folder.join(CONTROL_FILE).exists());
+        checks.retain(|check| counts_in_control(run, check, is_broken));
+    }
+    let (checks, waived) = run.checklist.settle(checks);
     let verdict = checks.iter().map(|check| check.verdict).max().unwrap_or(Verdict::Unknown);
     let mut results = Results {
         format: FORMAT,
@@ -125,6 +137,7 @@ pub fn judge<'a>(
         exit_code: code(verdict, recovery.outcome, facts),
         summary: String::new(),
         checks,
+        waived,
         recovery,
         operations: counts,
         faults: fault_counts,
@@ -139,6 +152,15 @@ pub fn judge<'a>(
     results.summary = summary(folder, recording, &results, &measurement.figures);
     results.summary.extend(assertions.unevaluated().map(|sentence| format!(" {sentence}.")));
     Judged { results, recording, measurement, warning: assertions.warning() }
+}
+
+/// Whether `check` decides the verdict of a negative control. Such a run is too short to pass other checks
+/// than those of its list. Once it `is_broken`, wrong results and failed assertions are expected.
+fn counts_in_control(run: &RunInfo, check: &Check, is_broken: bool) -> bool {
+    let is_never_expected = [checklist::AGREEMENT, checklist::PROGRESS, checklist::TERMS]
+        .contains(&checklist::kind(&check.name));
+    run.checklist.has(&check.name)
+        || check.verdict == Verdict::Invalid && (!is_broken || is_never_expected)
 }
 
 fn code(verdict: Verdict, recovery: RecoveryOutcome, facts: &RunFacts) -> i32 {
@@ -513,7 +535,7 @@ mod tests {
         let results = steady(&run, &facts, &installed());
         assert_eq!((results.verdict, results.exit()), (Verdict::Unknown, Exit::Unknown));
         let words = "the run was stopped early, after 10 s";
-        assert_eq!(named(&results, COMPLETE).summary, words);
+        assert_eq!(named(&results, checklist::COMPLETE).summary, words);
         assert!(crate::junit::render(&run, &facts, &results, &[]).unwrap().contains(words));
         let checks = vec![fixtures::invalid_check()];
         let invalid = analyze(&run, &facts, &fixtures::steady(), &installed(), checks);

@@ -32,6 +32,7 @@ pub fn run(faults: &[&str]) -> RunInfo {
         options: Value::Null,
         version: "0.0.0".to_owned(),
         host: Value::Null,
+        checklist: Default::default(),
     }
 }
 

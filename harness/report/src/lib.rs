@@ -17,6 +17,7 @@
 pub mod analysis;
 pub mod assertions;
 mod background;
+pub mod checklist;
 pub mod combined;
 #[doc(hidden)]
 pub mod commands;

@@ -62,17 +62,7 @@ pub(crate) fn judge(
             return result(RecoveryOutcome::NotRecovered, summary);
         }
     }
-    let mut since = served_since(last.map_or(probed_from, |last| last.start), operations);
-    let first_fault = faults.iter().map(|fault| fault.start).min().unwrap_or(u64::MAX);
-    let is_baseline = |it: &TimedOperation<'_>| {
-        it.completion.is_some_and(|end| end.kind == EventKind::Ok && end.time < first_fault)
-    };
-    if last.is_some()
-        && measurement.load.pacing != Pacing::Commands
-        && !operations.iter().any(is_baseline)
-    {
-        since += "; nothing succeeded before the first fault, so the speed was not compared";
-    }
+    let since = served_since(last.map_or(probed_from, |last| last.start), operations);
     let summary = match last {
         None => format!("the final probes passed {took}; {since}"),
         // Only the probes at the end show whether services work.

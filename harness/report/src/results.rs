@@ -56,6 +56,9 @@ pub struct RunInfo {
     pub version: String,
     /// Host facts: cores, kernel, fsync latency.
     pub host: Value,
+    /// The checks that the run must pass.
+    #[serde(default)]
+    pub checklist: crate::checklist::Checklist,
 }
 
 /// Options that affect what a run can prove, with their default values.
@@ -228,6 +231,9 @@ pub struct Results {
     pub summary: String,
     /// All checks: first those of the workload, then those of the run itself.
     pub checks: Vec<Check>,
+    /// The checks that stayed unknown, and that a waiver keeps from deciding the verdict.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub waived: Vec<Check>,
     /// Recovery after the last heal, which is not part of the verdict.
     pub recovery: Recovery,
     /// Operation counts for each function, by name.

@@ -7,7 +7,7 @@ use record::{FaultOutcome, FaultRecord};
 use workloads::checker::{Check, Verdict};
 use workloads::history::EventKind;
 
-use crate::analysis::COMPLETE;
+use crate::checklist::{COMPLETE, EXERCISED_UNDER_FAULT as NAME};
 use crate::node_log::LogCounts;
 use crate::numbers::{FaultCounts, FaultWindow};
 use crate::operations::TimedOperation;
@@ -26,12 +26,19 @@ pub(crate) fn requested_kinds(run: &RunInfo) -> Vec<&str> {
     kinds
 }
 
-/// The check `complete`: unknown if the run was stopped early, and none otherwise.
-pub(crate) fn complete(facts: &RunFacts) -> Option<Check> {
-    facts.interrupted.then(|| {
-        let length = words::duration(facts.end.saturating_sub(facts.workload_start));
-        Check::new(COMPLETE, Verdict::Unknown, format!("the run was stopped early, after {length}"))
-    })
+/// The check `complete`: unknown if the user stopped the run, or if it ended at a crash.
+pub(crate) fn complete(run: &RunInfo, facts: &RunFacts) -> Check {
+    let length = words::duration(facts.end.saturating_sub(facts.workload_start));
+    let (verdict, summary) = match &facts.proved {
+        _ if facts.interrupted => {
+            (Verdict::Unknown, format!("the run was stopped early, after {length}"))
+        }
+        Some(crash) if run.options["stop_at_crash"] == true && facts.final_heal.is_none() => {
+            (Verdict::Unknown, format!("the run ended when {crash}, without final reads"))
+        }
+        _ => (Verdict::Valid, format!("the run came to its end after {length}")),
+    };
+    Check::new(COMPLETE, verdict, summary)
 }
 
 /// The check `faults`: unknown if the effect of a requested kind was never confirmed, or the event of
@@ -156,20 +163,16 @@ pub(crate) fn exercised_under_fault(
     run: &RunInfo,
     windows: &[FaultWindow],
     operations: &[TimedOperation<'_>],
-) -> Option<Check> {
-    const NAME: &str = "exercised-under-fault";
-    if requested_kinds(run).is_empty() {
-        return None;
-    }
+) -> Check {
     let windows: Vec<&FaultWindow> =
         windows.iter().filter(|window| window.outcome == FaultOutcome::Installed).collect();
     if windows.is_empty() {
-        return Some(check(
+        return check(
             NAME,
             Verdict::Unknown,
             "no fault was active at any time".to_owned(),
             Some("no fault was active, so the run says nothing about fault tolerance".to_owned()),
-        ));
+        );
     }
     // With `--faults all` or `--episodes` no single kind is required.
     let all = requested_kinds(run).contains(&"all") || has_episodes(run);
@@ -187,11 +190,11 @@ pub(crate) fn exercised_under_fault(
         words::counted(windows.len() as u64, "fault"),
         words::duration(union_length(&windows))
     );
-    Some(if gaps.is_empty() {
+    if gaps.is_empty() {
         check(NAME, Verdict::Valid, summary, None)
     } else {
         check(NAME, Verdict::Unknown, summary, Some(gaps.join("; ")))
-    })
+    }
 }
 
 /// Explains why a kind of fault was not really tested; none if it was.
@@ -237,10 +240,9 @@ fn union_length(windows: &[&FaultWindow]) -> u64 {
 }
 
 /// The check `crash`: invalid if a node exited by itself, or logged a panic or a fatal line, or a child
-/// process crashed. None for nodes that the harness does not run, unless it has seen a failure.
-pub(crate) fn crash(run: &RunInfo, facts: &RunFacts, logs: Option<LogCounts>) -> Option<Check> {
-    Some(match facts.node_findings.as_slice() {
-        [] if run.system == "external" => return None,
+/// process crashed.
+pub(crate) fn crash(facts: &RunFacts, logs: Option<LogCounts>) -> Check {
+    match facts.node_findings.as_slice() {
         [] if facts.final_heal.is_none() && facts.interrupted => {
             let reason = "the run ended before the nodes were examined".to_owned();
             check("crash", Verdict::Unknown, "not checked".to_owned(), Some(reason))
@@ -264,7 +266,7 @@ pub(crate) fn crash(run: &RunInfo, facts: &RunFacts, logs: Option<LogCounts>) ->
             format!("{first} (and {})", words::counted(rest.len() as u64, "more crash report")),
             Some(facts.node_findings.join("; ")),
         ),
-    })
+    }
 }
 
 /// Replaces the checks of a workload if there are none.

@@ -135,6 +135,11 @@ fn render(
     for (position, text) in checks_lines(&results.checks, colour).into_iter().enumerate() {
         line(if position == 0 { "checks" } else { "" }, text);
     }
+    for (position, check) in results.waived.iter().enumerate() {
+        let why = check.reason.as_deref().unwrap_or_default();
+        let text = format!("{}: {} ({why})", check.name, shown::line(&check.summary));
+        line(if position == 0 { "untested" } else { "" }, one_line(&text));
+    }
     if let Some(warning) = warning {
         line("warning", one_line(warning));
     }

@@ -94,6 +94,7 @@ const RUN_OPTIONS: &[Group] = &[
         common: &[],
         further: &[
             "limits",
+            "waive",
             "property",
             "judge_as",
             "recovery_limit",

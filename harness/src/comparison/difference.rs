@@ -34,6 +34,9 @@ pub struct Comparison {
     pub b: RunGroup,
     /// Descriptions of the options that differ between the groups.
     pub unlike: Vec<String>,
+    /// The cases that were not compared, because only one side has figures for them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) uncompared: Vec<String>,
     /// Every measure.
     pub rows: Vec<Row>,
     /// Description of the statistical method.
@@ -217,9 +220,15 @@ pub fn compare_groups(a: &Group, b: &Group) -> Comparison {
         a: side(a),
         b: side(b),
         unlike: unlike(a, b),
+        uncompared: Vec::from_iter(cases(a).symmetric_difference(&cases(b)).cloned()),
         rows,
         method: method(a, b),
     }
+}
+
+/// The workloads and faults of the runs, such as `register-partition`.
+fn cases(group: &Group) -> BTreeSet<String> {
+    group.runs.iter().filter_map(|run| Some(run.run.split_once('/')?.0.to_owned())).collect()
 }
 
 fn side(group: &Group) -> RunGroup {

@@ -37,16 +37,21 @@ pub(crate) fn compare_nights(a: NightFigures, b: NightFigures) -> Comparison {
     let figures = decisive_figures(&b.cases);
     let mut rows = Vec::new();
     let mut changes: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    let mut uncompared = Vec::new();
     for name in BTreeSet::from_iter(a.cases.keys().chain(b.cases.keys())) {
         let (Some(in_a), Some(in_b)) = (a.cases.get(name), b.cases.get(name)) else {
             let side = if a.cases.contains_key(name) { "A" } else { "B" };
             changes.entry(format!("cases: only in {side}")).or_default().push(name);
+            uncompared.push(name.clone());
             continue;
         };
         for change in in_a.inputs.changes_to(&in_b.inputs) {
             changes.entry(change.to_string()).or_default().push(name);
         }
         let own = rows_of_case(in_a, in_b, &Turns::default(), figures).into_iter();
+        if own.as_slice().iter().all(|row| row.difference == Difference::NotMeasured) {
+            uncompared.push(name.clone());
+        }
         rows.extend(own.map(|row| Row { name: format!("{}: {name}", row.name), ..row }));
     }
     difference::withhold_praise_if_invalid(&mut rows, &a.runs, &b.runs);
@@ -60,6 +65,7 @@ pub(crate) fn compare_nights(a: NightFigures, b: NightFigures) -> Comparison {
         a: a.runs,
         b: b.runs,
         unlike,
+        uncompared,
         rows,
         method: METHOD.to_owned(),
     }

@@ -272,7 +272,7 @@ pub(crate) fn crash_points(runs: &ChildRuns, args: &CrashPointsSpec) -> anyhow::
     campaign.journal.entry_reports.extend(reports);
     campaign.request.expected.has_own_load = subject.description.has_own_load();
     let untested = &mut campaign.request.untested;
-    untested.waived.extend(args.waivers.waive.iter().cloned());
+    untested.waived.extend(args.waivers.names());
     let can_run = untested.check_run(&Machine::probe(Some(&folder))?, &spec, &subject.description);
     // The crash point is the trigger of a finding, so the driver gets no experiments.
     let mut driver = Driver::new(runs, &folder, campaign, |_| {})?;

@@ -5,8 +5,9 @@ use platform::output;
 use report::words;
 
 use super::{Item, Untested};
-use crate::executor::controls::{Control, Observed};
+use crate::executor::controls::Control;
 use crate::outcome::assertions::AssertionCounts;
+use crate::run::phases::control::Observed;
 
 /// One control for each workload and setting. If shards disagree, the failed control is kept.
 pub(super) fn worst_of_each(controls: &[Control]) -> Vec<&Control> {
@@ -24,19 +25,20 @@ pub(super) fn worst_of_each(controls: &[Control]) -> Vec<&Control> {
     worst
 }
 
-/// An item for each control that failed and is not waived. If the campaign `has_crash` among its
-/// findings, a control whose node crashed gets no item, which would report the same defect twice.
+/// An item for each control that failed and is not waived. If the campaign `has_findings`, a control that
+/// could not be made gets no item, because it has probably met the same defect.
 pub(super) fn items_for_failed(
     controls: &[&Control],
     untested: &Untested,
-    has_crash: bool,
+    has_findings: bool,
 ) -> Vec<Item> {
     let needs_item = |control: &&&Control| match control.observed {
-        Observed::NotMade { has_crashed: true, .. } => !has_crash,
+        Observed::NotMade { .. } => !has_findings,
         _ => !has_passed(control),
     };
     let item = |control: &&Control| {
-        let remedy = control.hint().unwrap_or("`doctor --adapter FILE` names the part that fails");
+        let remedy = control.observed.hint();
+        let remedy = remedy.unwrap_or("`doctor --adapter FILE` names the part that fails");
         untested.unless_waived(&format!("control:{}", control.workload), title(control), remedy)
     };
     controls.iter().filter(needs_item).filter_map(item).collect()
@@ -50,7 +52,11 @@ pub(super) fn describe_passed(controls: &[&Control]) -> Vec<String> {
     let names = Vec::from_iter(others.into_iter().map(name));
     let of_others = (!names.is_empty())
         .then(|| format!("negative controls passed with {}", words::list(&names)));
-    templates.iter().map(|it| format!("{}: {}", name(it), it.sentence())).chain(of_others).collect()
+    templates
+        .iter()
+        .map(|it| format!("{}: {}", name(it), it.observed.sentence()))
+        .chain(of_others)
+        .collect()
 }
 
 /// Whether a test command seems never to reach the system: its `sometimes` assertions were all false
@@ -63,7 +69,7 @@ pub(super) fn was_idle(controls: &[&Control], command: &str, assertions: &Assert
 }
 
 pub(crate) fn has_passed(control: &Control) -> bool {
-    !control.has_failed() && control.observed != Observed::Missing
+    !control.observed.has_failed() && control.observed != Observed::Missing
 }
 
 /// For example `the control of register was unnoticed: ...`.
@@ -71,7 +77,7 @@ pub(crate) fn title(control: &Control) -> String {
     output::one_line(&format!(
         "the negative control of {} was {}",
         name(control),
-        control.sentence()
+        control.observed.sentence()
     ))
 }
 

@@ -1,23 +1,30 @@
 //! Gives each run a status, and counts the statuses for the campaign and for each case. Pure.
 
+use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use nemesis::FaultClass;
 use platform::output;
+use report::checklist;
 use report::exit_code::Exit;
 use report::words;
 use serde::{Deserialize, Serialize};
 
 use super::item::{Item, ItemKind, list_cases};
-use super::{Journal, Request};
+use super::{Journal, Request, Untested};
 use crate::executor::jobs::RETRIES_MAX;
-use crate::failure::{Evidence, HARNESS, InconclusiveKind, START, Signature, USAGE};
+use crate::failure::{
+    Evidence, HARNESS, InconclusiveCheck, InconclusiveKind, START, Signature, USAGE,
+};
 use crate::grouping::Occurrence;
 use crate::outcome::{Observations, RunOutcome, RunPurpose};
+use crate::run::process::command_line::quoted;
 
 /// Maximum length of a quoted reason, in characters.
 const REASON_MAX: usize = 300;
+/// Most cases whose waivers a hint names.
+const WAIVERS_SHOWN: usize = 3;
 
 /// What one run shows about the system, once accepted failures are suppressed. Each text is the reason
 /// for the status.
@@ -136,11 +143,6 @@ pub(crate) struct CaseCounts {
     pub(super) harness_errors: u64,
     #[serde(rename = "refused")]
     bad_usage: u64,
-    /// Number of runs with the status [`RunStatus::MaskedByAcceptedFailure`]. One such run lets a
-    /// suite's case pass, because the case's faults may trigger the accepted failure every time. Always
-    /// 0 in a search, which can avoid the trigger and must therefore produce a valid run.
-    #[serde(rename = "expected")]
-    masked: u64,
     /// Number of runs whose cluster did not start.
     #[serde(rename = "unstarted")]
     failed_starts: u64,
@@ -162,9 +164,6 @@ impl CaseCounts {
             undecided: matches!(status, RunStatus::Undecided(_)).into(),
             harness_errors: matches!(status, RunStatus::HarnessError(_)).into(),
             bad_usage: matches!(status, RunStatus::BadUsage(_)).into(),
-            masked: (run.case().is_some()
-                && matches!(status, RunStatus::MaskedByAcceptedFailure(_)))
-            .into(),
             failed_starts: run
                 .evidence
                 .failures
@@ -192,7 +191,6 @@ impl CaseCounts {
         self.undecided += other.undecided;
         self.harness_errors += other.harness_errors;
         self.bad_usage += other.bad_usage;
-        self.masked += other.masked;
         self.failed_starts += other.failed_starts;
         self.faults.extend(other.faults);
     }
@@ -201,7 +199,7 @@ impl CaseCounts {
     fn exit(&self) -> Exit {
         match self {
             CaseCounts { undecided: 1.., .. } => Exit::Unknown,
-            _ if self.valid + self.masked > 0 => Exit::Valid,
+            _ if self.valid > 0 => Exit::Valid,
             _ if self.bad_usage == self.runs => Exit::BadUsage,
             _ if self.harness_errors + self.bad_usage == self.runs => Exit::HarnessFailure,
             _ => Exit::Unknown,
@@ -210,7 +208,7 @@ impl CaseCounts {
 
     /// Whether all runs of the case were inconclusive in a way that another run may not be.
     pub(crate) fn is_worth_retrying(&self) -> bool {
-        self.valid + self.masked + self.failed + self.undecided == 0 && self.bad_usage < self.runs
+        self.valid + self.failed + self.undecided == 0 && self.bad_usage < self.runs
     }
 
     /// Whether some run of the case got past the start of its cluster, and was valid or has failed.
@@ -235,6 +233,7 @@ pub(super) fn sum<'a>(
     let mut harmless_refusals = &current.refused_calls | &earlier.refused_calls;
     for (run, occurrences) in runs {
         let is_current = run.ended_after >= request.current_from;
+        let run = &*without_waived_checks(run, &request.untested);
         let status = RunStatus::of_run(&run.evidence, occurrences);
         match run.purpose {
             RunPurpose::Case(_) | RunPurpose::Generated => {
@@ -264,6 +263,16 @@ pub(super) fn sum<'a>(
         journal.entry_reports.iter().map(|report| u64::from(report.runs)).sum::<u64>();
     current.add_earlier(earlier);
     (counts, Observations { refused_calls: harmless_refusals, ..current })
+}
+
+/// The outcome of `run` without the inconclusive checks that the user has waived.
+fn without_waived_checks<'a>(run: &'a RunOutcome, untested: &Untested) -> Cow<'a, RunOutcome> {
+    let is_waived = |it: &InconclusiveCheck| untested.is_waived(checklist::waiver(&it.check));
+    let mut run = Cow::Borrowed(run);
+    if run.evidence.inconclusive.iter().any(is_waived) {
+        run.to_mut().evidence.inconclusive.retain(|it| !is_waived(it));
+    }
+    run
 }
 
 impl RunCounts {
@@ -340,9 +349,12 @@ impl RunCounts {
 
     /// Items for the cases that have an undecided run or lack a valid run. Cases with the same reason
     /// share an item.
-    pub(super) fn inconclusive_cases(&self, has_findings: bool) -> Vec<Item> {
+    pub(super) fn inconclusive_cases(&self, has_findings: bool, untested: &Untested) -> Vec<Item> {
         let mut by_reason: BTreeMap<(&str, i32), Vec<(&String, &CaseCounts)>> = BTreeMap::new();
         for (name, case) in self.cases.iter().filter(|(_, case)| case.exit() != Exit::Valid) {
+            if case.undecided == 0 && untested.is_waived(&format!("case:{name}")) {
+                continue;
+            }
             // A finding already explains a failed case, and a search with a finding skips its retries.
             let has_retries_left = case.is_worth_retrying() && case.runs <= RETRIES_MAX.into();
             if !has_findings || case.undecided > 0 || case.failed == 0 && !has_retries_left {
@@ -361,7 +373,19 @@ impl RunCounts {
             let cases = BTreeSet::from_iter(cases.iter().map(|(name, _)| String::clone(name)));
             let title = format!("{} {problem}: {}", list_cases(&cases), first.reason);
             let command = Some(first.command.clone()).filter(|command| !command.is_empty());
-            Item { runs, cases, command, ..Item::new(ItemKind::Inconclusive, first.exit(), title) }
+            let waivers = Vec::from_iter(cases.iter().map(|name| format!("case:{name}")));
+            let detail = (first.undecided == 0 && first.exit() == Exit::Unknown).then(|| {
+                let option = |waiver: &String| format!("--waive {}", quoted(waiver.as_ref()));
+                let options = Vec::from_iter(waivers.iter().take(WAIVERS_SHOWN).map(option));
+                format!("hint: to pass without a valid run: {}", options.join(" "))
+            });
+            Item {
+                runs,
+                cases,
+                command,
+                detail,
+                ..Item::new(ItemKind::Inconclusive, first.exit(), title)
+            }
         };
         by_reason.into_values().map(item).collect()
     }

@@ -36,7 +36,6 @@ pub(crate) use self::item::{FailureAge, Item, ItemKind, Note, Novelty, finding_f
 pub(crate) use self::journal::Journal;
 pub(crate) use self::request::{CampaignFacts, Request, Untested, Waivers};
 use crate::acceptance::{Accepted, EntryReport, Label};
-use crate::failure::CRASH;
 use crate::grouping::{Finding, Occurrence, group_into_findings};
 use crate::outcome::Observations;
 
@@ -85,7 +84,9 @@ pub(crate) fn evaluate(
     let findings =
         group_into_findings(&runs, occurrences, &journal.explanations, &observations.refused_calls);
     let controls = controls::worst_of_each(&journal.controls);
-    let untested = &request.untested;
+    let mut untested = request.untested.clone();
+    untested.waived.extend(observations.waived.iter().cloned());
+    let untested = &untested;
 
     // 1. Every failure of every run must be accepted, however many other runs passed. A finding gives
     //    exit code 1; 3 in a suite if only the recovery failed; 2 if the simulation may have caused it.
@@ -97,22 +98,20 @@ pub(crate) fn evaluate(
         unaccepted.iter().map(|(number, it)| Item::of_finding(*number, it, request, accepted)),
     );
     let has_findings = !items.is_empty();
-    let has_crash =
-        items.iter().flat_map(|item| &item.failures).any(|failure| failure.check == CRASH);
 
     // 2. The machine must support all requested faults and kinds of run, unless `--waive` names them.
     items.extend(untested.unsupported());
 
     // 3. The negative controls must pass, unless waived: a broken cluster must fail the test.
     //    `scheduling::controls` chooses them, and gives none to a cluster that the harness cannot kill.
-    items.extend(controls::items_for_failed(&controls, untested, has_crash));
+    items.extend(controls::items_for_failed(&controls, untested, has_findings));
 
-    // 4. Each case that was started needs a valid run, or a run that an accepted failure has masked,
-    //    and must have no undecided run. A case that the budget left out does not fail the campaign.
-    //    Neither does a case that the system of `--adapter` cannot run, which is listed as skipped.
-    //    If accepted failures masked every run, rule 9 says so once and not for each case.
-    if counts.masked < counts.runs || counts.has_valid_run() {
-        items.extend(counts.inconclusive_cases(has_findings));
+    // 4. Each case needs a valid run and no undecided run, unless waived. A case that the system of
+    //    `--adapter` cannot run is listed as skipped.
+    items.extend(counts.inconclusive_cases(has_findings, untested));
+    if facts.is_finished && !facts.cases_not_run.is_empty() {
+        let title = format!("{} did not run", item::list_cases(&facts.cases_not_run));
+        items.extend(untested.unless_waived("budget", title, "raise --budget"));
     }
 
     // 5. The user's own checks must have tested something, unless waived. These rules do not apply
@@ -148,11 +147,7 @@ pub(crate) fn evaluate(
 
     // 9. At least one run must be valid.
     if items.is_empty() && !counts.has_valid_run() {
-        let title = match counts.valid == 0 && (counts.masked > 0 || !findings.is_empty()) {
-            true => "there is no valid run, because accepted failures occurred in all runs",
-            false => "no run produced a verdict",
-        };
-        items.push(Item::inconclusive(title.to_owned()));
+        items.push(Item::inconclusive("no run produced a verdict".to_owned()));
     }
 
     // 10. With `--fail-on-regression`, no metric of a suite may be worse than its baseline (exit code 1).

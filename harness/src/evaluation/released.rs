@@ -157,6 +157,7 @@ impl CampaignJson {
             checked_limits: self.limits,
             refused_calls: self.harmless_refusals,
             has_own_load: self.has_own_load,
+            ..Observations::default()
         };
         let mut campaign = Campaign {
             request: Request {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use nemesis::fault::{FaultKind, fault_kind};
+use nemesis::fault::FaultKind;
 use report::exit_code::Exit;
 use serde::{Deserialize, Serialize};
 use systems::Adapter;
@@ -13,6 +13,7 @@ use crate::executor::controls::Control;
 use crate::executor::machine::{Machine, MissingCapability};
 use crate::outcome::Observations;
 use crate::run::RunSpec;
+use crate::run::prepare::checklist::{parse_waivers, split_waivers};
 use crate::run::process::command_line::quoted;
 use crate::usage::BadUsage;
 
@@ -44,6 +45,8 @@ pub(crate) struct CampaignFacts {
     pub(crate) ineffective_faults: Vec<(String, String)>,
     /// The items from comparing a suite's metrics with their baseline; see `suites::regressions`.
     pub(crate) comparisons: Vec<Item>,
+    /// The cases of a suite that its budget has left out.
+    pub(crate) cases_not_run: BTreeSet<String>,
 }
 
 impl Request {
@@ -80,22 +83,14 @@ impl Request {
 #[derive(Debug, Clone, Default, clap::Args, Serialize, Deserialize)]
 pub(crate) struct Waivers {
     /// Requirements to waive, separated by commas; a result with exit code 2 names the unmet ones
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = parse_waiver)]
+    #[arg(long, value_name = "NAMES", value_parser = parse_waivers)]
     pub(crate) waive: Vec<String>,
 }
 
-fn parse_waiver(name: &str) -> Result<String, &'static str> {
-    let name = name.trim();
-    let is_known = match name.split_once(':') {
-        Some((kind, _)) => ["control", "command"].contains(&kind),
-        None => {
-            ["sealed-runs", "real-runs", "sometimes", "limits"].contains(&name)
-                || fault_kind(name).is_ok()
-        }
-    };
-    is_known.then(|| name.to_owned()).ok_or(
-        "expected a fault, sealed-runs, real-runs, sometimes, limits, control:WORKLOAD or command:NAME",
-    )
+impl Waivers {
+    pub(crate) fn names(&self) -> impl Iterator<Item = String> {
+        self.waive.iter().flat_map(|names| split_waivers(names)).map(str::to_owned)
+    }
 }
 
 /// The parts of a request that this machine cannot test, and the parts that the user does not insist on.
@@ -190,7 +185,7 @@ impl Untested {
         item.filter(|_| observed.has_own_load && observed.assertions.is_no_sometimes_true())
     }
 
-    /// An item for each limit in the adapter file for which no run of a search had enough data.
+    /// An item for each limit in the adapter file for which no run had enough data.
     pub(super) fn unchecked_limits(&self, observed: &Observations) -> Vec<Item> {
         let unchecked = observed.checked_limits.iter().filter(|(_, is_checked)| !**is_checked);
         let remedy = "run one test with --limit to see the reason";
@@ -209,13 +204,18 @@ impl Untested {
         )
     }
 
+    /// Whether the user has waived `name`. The waiver `control` covers `control:register` too.
+    pub(super) fn is_waived(&self, name: &str) -> bool {
+        self.waived.contains(name)
+            || name.starts_with("control:") && self.waived.contains("control")
+    }
+
     /// An item with exit code 2 whose hint names `waiver`. `None` if the user passed that to `--waive`.
     pub(super) fn unless_waived(&self, waiver: &str, title: String, remedy: &str) -> Option<Item> {
         let hint = format!(
             "hint: {remedy}; or waive this requirement: --waive {}",
             quoted(waiver.as_ref())
         );
-        (!self.waived.contains(waiver))
-            .then(|| Item { detail: Some(hint), ..Item::inconclusive(title) })
+        (!self.is_waived(waiver)).then(|| Item { detail: Some(hint), ..Item::inconclusive(title) })
     }
 }

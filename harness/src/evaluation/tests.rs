@@ -9,10 +9,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::{Campaign, CampaignFacts, Evaluation};
 use crate::acceptance::{Accepted, Entry};
-use crate::executor::controls::{Control, Observed};
+use crate::executor::controls::Control;
 use crate::executor::machine::MissingCapability;
 use crate::failure::{Evidence, InconclusiveCheck, InconclusiveKind};
 use crate::outcome::{RunId, RunOutcome, RunPurpose};
+use crate::run::phases::control::Observed;
 use crate::scheduling::read_failures;
 
 pub(crate) const PANIC: &str = "check = 'crash', message = 'the segment has vanished'";
@@ -178,7 +179,7 @@ fn an_untested_part_of_one_shard_fails_the_campaign_until_the_line_in_its_hint_w
         without_fuse,
         campaign([unchecked]),
         with_control(Observed::Missing),
-        with_control(Observed::NotMade { has_crashed: false, reason: String::new() }),
+        with_control(Observed::NotMade { reason: String::new() }),
     ] {
         for [mut whole, other] in [[shard.clone(), passed.clone()], [passed.clone(), shard]] {
             whole.append(other);

@@ -80,17 +80,19 @@ impl ChildRuns {
 
     /// Starts this program with `arguments` as a child process. `output`, if given, receives its
     /// stdout and stderr. The child creates `overtime_file`, if given, while its cluster needs
-    /// extra time.
+    /// extra time. `left_to_command` lists the evidence that this command gathers for all its runs.
     pub(crate) fn start(
         &self,
         arguments: impl IntoIterator<Item = OsString>,
         output: Option<(Stdio, Stdio)>,
         overtime_file: Option<PathBuf>,
+        left_to_command: &str,
     ) -> io::Result<Child> {
         let mut command = Command::new(&self.own);
         command
             .args(arguments)
             .env(command_line::PROGRAM, command_line::program())
+            .env(crate::run::prepare::checklist::LEFT_TO_COMMAND, left_to_command)
             .envs(command_line::embedding())
             .envs(images::environment())
             .envs(overtime_file.map(|file| (overtime::VARIABLE, file)))

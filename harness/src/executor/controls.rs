@@ -1,39 +1,47 @@
-//! Negative controls: runs that break the system on purpose, to show that the tests would notice.
-//! This module has their results, and starts the child process that executes them for a campaign.
-//!
-//! The child process is `doctor`. It enters namespaces, which the process of a campaign must not
-//! do.
+//! Chooses and starts negative controls: short runs without faults that end by breaking their cluster, to
+//! show that the test would notice. `run/phases/control` has that last phase.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsString;
-use std::fs::File;
-use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use nix::sys::signal::Signal;
-use report::files;
+use nemesis::fault::{FaultKind, Requirement};
 use serde::{Deserialize, Serialize};
+use systems::Adapter;
+use workloads::workload::Workload;
 
-use super::child_runs::{ChildRuns, WaitEnd, pass_on};
-use super::file_tree::{create_folder, remove_folder};
-use crate::run::RunSpec;
-use crate::run::logs::node_logs;
-use crate::run::prepare::resolved::ResolvedRun;
-use crate::run::records::own_files;
+use super::pool::ChildRun;
+use crate::run::phases::control::Observed;
+use crate::run::spec::{Breakage, SpareClients};
+use crate::run::{RunSpec, combined};
+use crate::usage::BadUsage;
 
-/// The input file of the child process that executes negative controls: a list of [`RunSpec`].
-pub(crate) const SPECS: &str = "specs.json";
-/// The output file of the child process that executes negative controls: a list of [`Control`].
-pub(crate) const RESULTS: &str = "controls.json";
-const OUTPUT: &str = "output.txt";
-/// Number of lines from the end of the child's output that are quoted if a result is missing.
-const OUTPUT_LINES: usize = 4;
-/// Time allowed for the negative controls of one workload. The child process is killed when the sum
-/// for all workloads has passed.
-const TIMEOUT: Duration = Duration::from_secs(600);
+/// Most runs for one control. By chance, the operations of a run may leave the initial state.
+const ATTEMPTS_MAX: u64 = 3;
+/// Most built-in workloads that get a control. Each control starts a cluster of its own.
+const WORKLOADS_MAX: usize = 4;
+/// Number of lines of stderr that are quoted for a control without a result.
+const STDERR_LINES: usize = 4;
+/// The options that a control or a rate probe copies from the runs that it prepares. They select the
+/// system, where it runs, and what its results mean.
+pub(super) const SYSTEM_OPTIONS: [&str; 16] = [
+    "system",
+    "adapter",
+    "settings",
+    "programs",
+    "search-path",
+    "nodes",
+    "world",
+    "platform",
+    "fabric",
+    "read-mode",
+    "judge-as",
+    "property",
+    "without-operations",
+    "operation-timeout",
+    "recovery-limit",
+    "check-budget",
+];
 
-/// The result of the negative controls of one workload. The test must notice that all nodes are
-/// killed, and then that their data folders are deleted.
+/// The result of the negative control of one workload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Control {
     pub(crate) workload: String,
@@ -44,126 +52,76 @@ pub(crate) struct Control {
     pub(crate) observed: Observed,
 }
 
-/// Whether a test noticed that the negative controls broke its system.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum Observed {
-    /// Both controls worked: no operation succeeded while the nodes were dead, and the loss of
-    /// their data gave `verdict`.
-    Noticed { verdict: String },
-    /// No operation succeeded while the nodes were dead. For the given `reason`, the test is not
-    /// required to notice the loss of their data.
-    OutageOnly { reason: String },
-    /// The user's test commands (a test template) noticed that their servers were killed, or cannot
-    /// run without the servers.
-    OfTemplate {
-        sentence: String,
-        /// The commands whose `sometimes` assertions were all false. Each maps to those of its
-        /// assertions that no other command found true either.
-        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-        idle: BTreeMap<String, BTreeSet<String>>,
-    },
-    /// No negative control is possible: the test commands run in the containers of the servers, so
-    /// killing the servers would kill the commands too.
-    Missing,
-    /// The test passed although the system was broken, so its passes mean little.
-    Unnoticed {
-        reason: String,
-        hint: String,
-        /// Whether the cause is that the system keeps its data where disk faults cannot reach it.
-        #[serde(default)]
-        is_about_disks: bool,
-    },
-    /// The negative control could not be executed, for example because the cluster did not start.
-    NotMade {
-        reason: String,
-        /// Whether a node had exited by itself.
-        #[serde(default)]
-        has_crashed: bool,
-    },
+/// Whether this kind of fault needs the nodes to keep their data in their data folders.
+pub(crate) fn tests_disks(kind: &FaultKind) -> bool {
+    kind.requirements.contains(&Requirement::Disk) || *kind == nemesis::faults::WIPE
 }
 
-impl Control {
-    /// Whether the negative control went unnoticed or could not be executed. A valid run of the
-    /// workload is then no evidence that the system is correct.
-    pub(crate) fn has_failed(&self) -> bool {
-        matches!(self.observed, Observed::Unnoticed { .. } | Observed::NotMade { .. })
-    }
-
-    pub(crate) fn sentence(&self) -> String {
-        match &self.observed {
-            Observed::Noticed { verdict } => {
-                format!("fails without the nodes, as it should; without their data it is {verdict}")
+/// The controls for these `runs` of `system`. Workloads that use the same client code share one control:
+/// all built-in workloads over a built-in protocol, and those of one interface over a client program.
+pub(crate) fn plan(
+    system: &Adapter,
+    runs: &[RunSpec],
+    tests_disks: bool,
+) -> Result<Vec<RunSpec>, BadUsage> {
+    let offered = system.offered_workloads();
+    let mut chosen: Vec<(&Workload, &RunSpec)> = Vec::new();
+    for run in runs {
+        let parts = combined::parts(&run.workload);
+        for &workload in parts.filter_map(|name| offered.iter().find(|it| it.name == name)) {
+            let has_same_code = |(other, _): &(&Workload, _)| {
+                other.name == workload.name
+                    || other.is_built_in()
+                        && workload.is_built_in()
+                        && (system.protocol().is_some() || other.interface == workload.interface)
+            };
+            // The model of a custom workload is the user's own code, so it always gets its control.
+            let built_in = chosen.iter().filter(|(other, _)| other.is_built_in()).count();
+            let has_room = built_in < WORKLOADS_MAX || !workload.is_built_in();
+            if has_room && !chosen.iter().any(has_same_code) {
+                chosen.push((workload, run));
             }
-            Observed::OutageOnly { reason } => {
-                format!("fails without the nodes, as it should; {reason}")
-            }
-            Observed::OfTemplate { sentence, .. } => sentence.clone(),
-            Observed::Missing => {
-                "missing: no test command runs in a separate service from the servers".to_owned()
-            }
-            Observed::Unnoticed { reason, .. } => format!("unnoticed: {reason}"),
-            Observed::NotMade { reason, .. } => format!("not run: {reason}"),
         }
     }
+    chosen.into_iter().map(|(workload, run)| of_workload(workload, run, tests_disks)).collect()
+}
 
-    pub(crate) fn hint(&self) -> Option<&str> {
-        match &self.observed {
-            Observed::Unnoticed { hint, .. } => Some(hint),
-            Observed::Missing => Some("move the test template into a service of its own"),
-            _ => None,
+/// The control of `workload` on the system of `run`.
+pub(crate) fn of_workload(
+    workload: &Workload,
+    run: &RunSpec,
+    tests_disks: bool,
+) -> Result<RunSpec, BadUsage> {
+    // Only the loss of data shows that a custom model checks anything.
+    let loses_data = tests_disks || !workload.is_built_in();
+    let spec = RunSpec::default().workload(workload.name).faults("none").seed(1);
+    let spec = spec.control(if loses_data { Breakage::Loss } else { Breakage::Outage });
+    let spec = spec.rate(40.0).duration(Duration::from_secs(1)).spares(SpareClients::None);
+    spec.keys(run.keys.min(3)).with_options_from(run, &SYSTEM_OPTIONS)
+}
+
+/// Makes the control `spec` with further seeds while it fails. `make` makes one run, and also returns
+/// whether to stop, for example because the run has a failure that another seed would only repeat.
+pub(crate) fn with_attempts(
+    spec: &RunSpec,
+    mut make: impl FnMut(RunSpec) -> anyhow::Result<(Observed, bool)>,
+) -> anyhow::Result<Observed> {
+    let mut seed = 1;
+    loop {
+        let (observed, is_last) = make(spec.clone().seed(seed))?;
+        if is_last || !observed.has_failed() || seed == ATTEMPTS_MAX {
+            return Ok(observed);
         }
+        seed += 1;
     }
 }
 
-fn timeout(spec: &RunSpec) -> Duration {
-    TIMEOUT
-        + ResolvedRun::resolve(spec.clone()).map(|run| run.time_of_services()).unwrap_or_default()
-}
-
-/// Executes the negative controls for each of `specs` in a child process, and returns one result
-/// per spec. Keeps the logs in `folder` if a control fails.
-pub(crate) fn execute(
-    runs: &ChildRuns,
-    specs: &[RunSpec],
-    folder: &Path,
-) -> anyhow::Result<Vec<Control>> {
-    let folder = &own_files::claim(folder.to_owned())?;
-    remove_folder(folder)?;
-    create_folder(folder)?;
-    files::write_json(&folder.join(SPECS), &specs)?;
-    let output = File::create(folder.join(OUTPUT))?;
-    let arguments = [OsString::from("doctor"), "--controls-in".into(), folder.into()];
-    let mut child =
-        runs.start(arguments, Some((output.try_clone()?.into(), output.into())), None)?;
-    let mut deadline = Some(Instant::now() + specs.iter().map(timeout).sum::<Duration>());
-    let status = loop {
-        if let Some(status) = child.try_wait()? {
-            break status;
-        }
-        if let WaitEnd::Stop(signal) = runs.wait_until(deadline)? {
-            pass_on(&child, signal);
-        }
-        if deadline.take_if(|deadline| *deadline <= Instant::now()).is_some() {
-            pass_on(&child, Signal::SIGKILL);
-        }
-    };
-
-    let written = std::fs::read(folder.join(RESULTS)).unwrap_or_default();
-    let mut controls: Vec<Control> = serde_json::from_slice(&written).unwrap_or_default();
-    let tail = node_logs::tail(&folder.join(OUTPUT), OUTPUT_LINES);
-    let missing = specs.iter().skip(controls.len()).map(|spec| Control {
-        workload: spec.workload.clone(),
-        setting: String::new(),
-        observed: Observed::NotMade {
-            reason: format!("its process ended ({status}): {tail}"),
-            has_crashed: false,
-        },
-    });
-    controls.extend(missing);
-    if !controls.iter().any(Control::has_failed) {
-        // The user may delete what cannot be deleted here.
-        let _ = std::fs::remove_dir_all(folder);
+impl ChildRun {
+    /// The result of this run as a negative control.
+    pub(crate) fn observed(&self) -> Observed {
+        self.folder.as_deref().and_then(Observed::of_run).unwrap_or_else(|| {
+            let summary = self.results.as_ref().map(|results| results.summary.clone());
+            Observed::NotMade { reason: summary.unwrap_or_else(|| self.stderr_tail(STDERR_LINES)) }
+        })
     }
-    Ok(controls)
 }

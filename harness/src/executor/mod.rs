@@ -12,6 +12,7 @@
 //! | `jobs`, `series` | execute the runs of a campaign within its budget, or those of `--runs` |
 //! | `running`, `progress`, `overruns` | pause runs, and stop those that hang or take too long |
 //! | `machine`, `controls` | test beforehand that the machine and the checks work |
+//! | `earlier_runs` | makes the rate probe and the negative controls of a single run |
 //! | `rate_probe`, `seeds` | choose the rate and the seed of a run |
 //! | `run_evidence`, `run_record`, `key_figures` | summarise a finished run |
 //! | `folder`, `file_tree`, `archive` | create, lock and prune the folders of campaigns |
@@ -23,6 +24,7 @@ pub(crate) mod archive;
 pub(crate) mod child_runs;
 pub(crate) mod controls;
 pub(crate) mod disk_space;
+pub(crate) mod earlier_runs;
 pub(crate) mod exported;
 pub(crate) mod file_tree;
 pub(crate) mod folder;
@@ -34,7 +36,7 @@ pub(crate) mod node_data;
 mod overruns;
 pub(crate) mod pool;
 mod progress;
-pub(crate) mod rate_probe;
+mod rate_probe;
 mod run_evidence;
 pub(crate) mod run_record;
 mod running;

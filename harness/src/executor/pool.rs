@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::memfd::{MFdFlags, memfd_create};
 use nix::sys::signal::Signal;
+use report::checklist::{CONTROL, LIMITS};
 use report::exit_code::Exit;
 use report::recorded_run;
 use report::results::Results;
@@ -272,6 +273,7 @@ impl<'a, T> Pool<'a, T> {
                     arguments,
                     Some((stdout.into(), stderr.into())),
                     self.grants_overtime.then_some(overtime),
+                    &[CONTROL, LIMITS].join(","),
                 )?
             }
             Request::OwnCommand { seed, is_held } => {
@@ -286,7 +288,7 @@ impl<'a, T> Pool<'a, T> {
                         streams.stderr.try_clone()?.into(),
                     ));
                 }
-                self.runs.start(arguments, output, None)?
+                self.runs.start(arguments, output, None, CONTROL)?
             }
         };
         let began = Instant::now();

@@ -6,16 +6,15 @@ use std::time::Duration;
 
 use platform::output;
 use record::refusal;
-use report::exit_code::Exit;
 use report::recorded_run::RecordedRun;
 use workloads::history::{Event, EventKind};
 
-use super::child_runs::ChildRuns;
-use super::pool::{Pool, Request};
-use crate::executor::file_tree::remove_folder;
+use super::controls::SYSTEM_OPTIONS;
+use super::pool::ChildRun;
 use crate::run::RunSpec;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::spec::SpareClients;
+use crate::usage::BadUsage;
 
 /// The duration of the load in the probe run.
 const LENGTH: Duration = Duration::from_secs(2);
@@ -35,18 +34,8 @@ const HEADROOM_SIMULATED: f64 = 2.0;
 const LOW_RATE: f64 = 25.0;
 /// The rate to use if the probe served no operation. The main run then reports what is wrong.
 const FALLBACK_RATE: f64 = 10.0;
-/// The options that the probe copies from the main run: those that describe the system, its clients
-/// and its guarantees.
-const SHARED_OPTIONS: [&str; 23] = [
-    "system",
-    "adapter",
-    "settings",
-    "programs",
-    "search-path",
-    "nodes",
-    "world",
-    "platform",
-    "fabric",
+/// The options that the probe copies from the main run, beside [`SYSTEM_OPTIONS`].
+const LOAD_OPTIONS: [&str; 9] = [
     "storage",
     "fsync",
     "shards",
@@ -55,56 +44,36 @@ const SHARED_OPTIONS: [&str; 23] = [
     "workload",
     "concurrency",
     "keys",
-    "without-operations",
-    "operation-timeout",
-    "read-mode",
-    "judge-as",
-    "property",
     "settle",
 ];
 
-/// Executes the probe for `run`, and prints and returns the chosen rate. Returns `None` if the user
-/// stopped the probe. Must be called while the process has one thread.
-pub(crate) fn choose_rate(run: &ResolvedRun) -> anyhow::Result<Option<f64>> {
-    let headroom = if run.spec.is_sealed() { HEADROOM_SIMULATED } else { HEADROOM_REAL };
-    let offered = RunSpec::default().rate * headroom;
+fn headroom(run: &ResolvedRun) -> f64 {
+    if run.spec.is_sealed() { HEADROOM_SIMULATED } else { HEADROOM_REAL }
+}
+
+/// The probe for `run`.
+pub(super) fn spec(run: &ResolvedRun) -> Result<RunSpec, BadUsage> {
     // Without spare clients, an overloaded system has no more open operations than there are
     // clients.
-    let mut spec = RunSpec::default().faults("none").spares(SpareClients::None).rate_probe(true);
-    spec = spec.rate(offered).duration(LENGTH).seed(run.seed).recovery_limit(LENGTH);
-    for (name, value) in SHARED_OPTIONS.iter().filter_map(|it| Some((it, run.spec.text(it)?))) {
-        spec.set_from_text(name, &value)?;
-    }
-    let out = run.spec.out.join(format!("rate-probe-{}", crate::run::random_seed()));
-    let runs = ChildRuns::prepare()?;
-    let Some(probe) = Pool::new(&runs, 1).one((), Request::new(spec, &out))? else {
-        remove_folder(&out)?;
-        return Ok(None);
-    };
+    let spec = RunSpec::default().faults("none").spares(SpareClients::None).rate_probe(true);
+    let spec = spec.rate(RunSpec::default().rate * headroom(run)).duration(LENGTH).seed(run.seed);
+    spec.with_options_from(&run.spec, &[&SYSTEM_OPTIONS[..], &LOAD_OPTIONS].concat())
+}
+
+/// Prints and returns the rate that its finished `probe` suggests for `run`.
+pub(super) fn choose_rate(run: &ResolvedRun, probe: &ChildRun) -> f64 {
+    let offered = RunSpec::default().rate * headroom(run);
     let recorded = probe.folder.as_deref().and_then(|folder| RecordedRun::read(folder).ok());
     // Each workload of a combined run has the whole rate.
     let served = recorded.map_or(0.0, |it| served_per_second(&it.events)) / run.parts.len() as f64;
-    let rate = rate_for(served, offered, headroom);
-    let violation = probe.results.iter().flat_map(|results| &results.checks).find(|check| {
-        probe.exit == Exit::Invalid
-            && check.verdict == workloads::checker::Verdict::Invalid
-            && !crate::failure::is_limit(&check.name)
-    });
-    match violation.zip(probe.folder.as_ref()) {
-        Some((check, folder)) => output::note(&format!(
-            "warning: the check `{}` failed in the fault-free run that measures the request rate; see {}",
-            check.name,
-            folder.join("report.html").display()
-        )),
-        None => probe.remove(),
-    }
+    let rate = rate_for(served, offered, headroom(run));
     if !run.is_silent() {
         output::note(&format!(
             "rate {rate} operations per second: a probe of {LENGTH:?} served {served:.0} of \
              {offered} per second; --rate sets another"
         ));
     }
-    Ok(Some(rate))
+    rate
 }
 
 fn served_per_second(events: &[Event]) -> f64 {

@@ -3,6 +3,8 @@
 
 use platform::output;
 use report::exit_code::{Exit, Tally};
+use report::terminal::{self, Colour};
+use workloads::checker::Verdict;
 
 use super::child_runs::ChildRuns;
 use super::pool::{Pool, Request, cores};
@@ -39,9 +41,14 @@ pub(crate) fn run(first: &ResolvedRun) -> Result<Tally, RunSeriesError> {
             waiting = 0..0;
         }
     }
+    let mut lines = vec![summary(&tally)];
+    for check in first.earlier_checks.iter().filter(|check| check.verdict != Verdict::Valid) {
+        lines.push(terminal::check_text(check, Colour::Never));
+        tally.add(check.verdict.into());
+    }
     if !first.spec.quiet {
-        let line = summary(&tally);
-        if first.spec.json { output::note(&line) } else { output::result(&format!("{line}\n")) }
+        let text = lines.join("\n");
+        if first.spec.json { output::note(&text) } else { output::result(&format!("{text}\n")) }
     }
     Ok(tally)
 }

@@ -85,28 +85,7 @@ pub(crate) const VANISHED_WRITE: &str = "vanished-write";
 /// Whether the check named `check` examines the history of a workload, as `linearizable` does and
 /// `crash` does not.
 pub(crate) fn is_history_check(check: &str) -> bool {
-    // A custom checker may have any name, so the other checks are the ones to list.
-    const NON_HISTORY_CHECKS: [&str; 18] = [
-        AGREEMENT,
-        CLUSTER,
-        STARVED,
-        ENDS,
-        ASSERTIONS,
-        COMMANDS,
-        CRASH,
-        REPLICAS,
-        SPIN,
-        TERMS,
-        "clients",
-        "complete",
-        "exercised",
-        "exercised-under-fault",
-        "faults",
-        "final-reads",
-        "leaders",
-        "upgrade",
-    ];
-    !NON_HISTORY_CHECKS.contains(&check) && !is_limit(check) && !check.starts_with(AGREEMENT_PREFIX)
+    !report::checklist::OF_RUN.contains(&report::checklist::kind(check))
 }
 
 /// Whether the check named `check` compares a metric with a threshold given by `--limit`.

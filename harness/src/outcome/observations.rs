@@ -21,6 +21,8 @@ pub(crate) struct Observations {
     pub(crate) refused_calls: BTreeSet<String>,
     /// Whether the system brings its own load and checks, as a compose application does.
     pub(crate) has_own_load: bool,
+    /// The waivers among the options of the runs, as from the `[options]` of an adapter file.
+    pub(crate) waived: BTreeSet<String>,
 }
 
 impl Observations {
@@ -43,6 +45,7 @@ impl Observations {
         }
         self.refused_calls.extend(other.refused_calls.iter().cloned());
         self.has_own_load |= other.has_own_load;
+        self.waived.extend(other.waived.iter().cloned());
     }
 
     /// Adds the observations from before `hunt --continue`. The user may have removed limits and test
@@ -51,6 +54,7 @@ impl Observations {
         earlier.checked_limits.retain(|limit, _| self.checked_limits.contains_key(limit));
         earlier.test_commands.0.retain(|name, _| self.test_commands.0.contains_key(name));
         earlier.has_own_load = false;
+        earlier.waived.clear();
         self.add(&earlier);
     }
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 use report::assertions::Assertions;
 use report::words;
 use serde::{Deserialize, Serialize};
-use systems::own_load::{FIRST, is_check};
+use systems::own_load::{is_check, is_driver};
 
 /// The executions of each test command, by the command's name. Empty for systems without test commands.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -21,7 +21,7 @@ pub(crate) struct Executions {
     failed: u64,
     /// Number of executions that ended without an exit status.
     pub(crate) killed: u64,
-    /// Whether the command's assertions show that it reached the system; see [`ProofOfWork`]. `None` if
+    /// Whether the command's assertions show that it reached the system; see [`has_worked`]. `None` if
     /// the command evaluated no such assertion.
     has_worked: Option<bool>,
     /// A case whose runs can execute the command. `None` in the results of earlier releases, which
@@ -30,41 +30,13 @@ pub(crate) struct Executions {
     case: Option<String>,
 }
 
-/// The assertions that show whether a test command reaches the system: the `sometimes` assertions of a
-/// driver, and all assertions of any other command.
-#[derive(Default)]
-pub(crate) struct ProofOfWork {
-    /// The assertions that were true at least once.
-    pub(crate) reached: BTreeSet<String>,
-    /// The `sometimes` assertions that were evaluated, and were always false.
-    pub(crate) missed: BTreeSet<String>,
-}
-
-impl ProofOfWork {
-    /// Adds the evaluations that `command` recorded between two readings of its assertion files.
-    pub(crate) fn add(&mut self, command: &str, before: &Assertions, after: &Assertions) {
-        let before = BTreeMap::from_iter(
-            before.iter().map(|it| (it.name(), [it.times_true(), it.times_false()])),
-        );
-        for now in after.iter().filter(|it| it.is_sometimes() || !is_driver(command)) {
-            let [held, failed] = before.get(now.name()).copied().unwrap_or_default();
-            if now.times_true() > held {
-                self.reached.insert(now.name().to_owned());
-            } else if now.is_sometimes() && now.times_false() > failed {
-                self.missed.insert(now.name().to_owned());
-            }
-        }
-    }
-
-    /// Whether the command evaluated `sometimes` assertions, and no assertion was ever true.
-    pub(crate) fn is_idle(&self) -> bool {
-        self.reached.is_empty() && !self.missed.is_empty()
-    }
-}
-
-/// Whether a test command generates load. The other commands set the system up or check its state.
-pub(crate) fn is_driver(command: &str) -> bool {
-    !is_check(command) && !command.rsplit('/').next().is_some_and(|file| file.starts_with(FIRST))
+/// Whether the `assertions` of a test command show that it reached the system: the `sometimes` assertions
+/// of a driver, and all assertions of any other command. `None` if they do not tell.
+fn has_worked(command: &str, assertions: &Assertions) -> Option<bool> {
+    let telling = assertions.iter().filter(|it| it.is_sometimes() || !is_driver(command));
+    let evaluated =
+        telling.filter(|it| it.times_true() > 0 || it.is_sometimes() && it.times_false() > 0);
+    evaluated.map(|it| it.times_true() > 0).max()
 }
 
 impl Executions {
@@ -92,10 +64,7 @@ impl TestCommands {
         }
         for (name, counts) in &mut commands.0 {
             let assertions = Assertions::read_files(run, &|file| files[name].contains(file));
-            let mut proof = ProofOfWork::default();
-            proof.add(name, &Assertions::default(), &assertions);
-            counts.has_worked =
-                (proof.is_idle() || !proof.reached.is_empty()).then(|| !proof.is_idle());
+            counts.has_worked = has_worked(name, &assertions);
         }
         commands
     }
@@ -128,11 +97,13 @@ impl TestCommands {
         must_all_run: bool,
         was_idle_in_control: &dyn Fn(&str) -> bool,
     ) -> Vec<(&str, String)> {
-        let sentence = |name: &str, counts: &Executions| match counts {
+        let sentence = |name: &str, counts: &Executions| {
+            match counts {
             Executions { succeeded: 1.., has_worked, .. } => {
                 has_worked.map_or_else(|| was_idle_in_control(name), |has| !has).then(|| {
                     format!(
-                        "{name} never tested anything: none of its `sometimes` assertions was true"
+                        "{name} never tested anything: it reached no server, or none of its `sometimes` \
+                         assertions was true"
                     )
                 })
             }
@@ -142,6 +113,7 @@ impl TestCommands {
                     .then(|| format!("the {kind} {name} never ran"))
             }
             _ => Some(format!("{name} never exited with 0")),
+        }
         };
         self.0
             .iter()

@@ -33,7 +33,7 @@ pub(crate) mod spec;
 mod visibility;
 pub(crate) mod watchers;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -46,6 +46,7 @@ use platform::namespaces::Entered;
 use platform::{NodeId, Platform, output};
 use record::program;
 use report::analysis::Judged;
+use report::checklist::ENDS;
 use report::effects::EFFECTS;
 use report::exit_code::{Exit, Tally};
 use report::figures::Recording;
@@ -64,7 +65,7 @@ pub use self::finished::Finished;
 pub(crate) use self::finished::tally_of;
 use self::load::runner::RunnerError;
 pub(crate) use self::phases::recording::Recorded;
-use self::phases::recording::{Setting, record};
+pub(crate) use self::phases::recording::{Setting, record};
 use self::prepare::resolved::ResolvedRun;
 use self::prepare::{upgrade, warnings};
 use self::process::progress::ProgressPrinter;
@@ -267,7 +268,9 @@ pub(crate) async fn operate(
     if let Ok(recorded) = &mut recorded {
         let full = "the disk with the results was full during the run";
         recorded.facts.harness_failures.extend(was_disk_full.then(|| full.to_owned()));
-        recorded.node_checks.extend(cluster.check_ends(&options.description()).await);
+        if options.checklist().has(ENDS) {
+            recorded.node_checks.push(cluster.check_ends(&options.description()).await);
+        }
     }
     if spec.hold && recorded.is_ok() && !stop.requested() {
         output::note(&format!(
@@ -389,7 +392,7 @@ fn announce(
 }
 
 /// Phase 5.
-async fn judge<'a>(
+pub(crate) async fn judge<'a>(
     options: &ResolvedRun,
     info: &'a RunInfo,
     recorded: &'a mut Recorded,
@@ -453,9 +456,10 @@ fn next_steps(options: &ResolvedRun, exit: Exit, run_folder: &RunFolder) -> Stri
 }
 
 /// The path relative to the current directory, if it is below.
-fn relative(path: PathBuf) -> String {
+pub(crate) fn relative(path: impl AsRef<Path>) -> String {
+    let path = path.as_ref();
     let here = std::env::current_dir().unwrap_or_default();
-    path.strip_prefix(&here).unwrap_or(&path).display().to_string()
+    path.strip_prefix(&here).unwrap_or(path).display().to_string()
 }
 
 fn run_info(
@@ -507,6 +511,7 @@ fn run_info(
         options: recorded,
         version: crate::host::version(),
         host: crate::host::facts(&run_folder.path()),
+        checklist: options.checklist(),
     }
 }
 

@@ -8,7 +8,7 @@ use record::{EVENT, FaultRecord};
 use report::assertions::Assertions;
 use report::results::{DESCRIPTION, LIMITS};
 use report::{recorded_run, terminal};
-use workloads::checker::checker;
+use workloads::checker::{Verdict, checker};
 
 use super::{RequiredFaults, RunPlan};
 use crate::executor::pool::ChildRun;
@@ -45,7 +45,7 @@ pub(crate) fn read_outcome(root: &Path, plan: RunPlan, run: &FinishedRun<'_>) ->
     let evidence = evidence(run, &plan.required_faults, &faults);
     let mut observations = plan.expected;
     if let Some(folder) = folder.filter(|_| !plan.purpose.is_follow_up()) {
-        observations.add(&read_observations(folder, &plan.purpose));
+        observations.add(&read_observations(folder));
     }
     let has_error =
         evidence.inconclusive.iter().any(|it| [HARNESS, USAGE].contains(&it.check.as_str()));
@@ -205,28 +205,27 @@ fn guarantee(folder: &Path, check: &str) -> &'static str {
     }
 }
 
-fn read_observations(folder: &Path, purpose: &RunPurpose) -> Observations {
+fn read_observations(folder: &Path) -> Observations {
+    let waived = recorded_run::info(folder).ok().map(|info| info.options["waive"].clone());
+    let waived = waived.iter().flat_map(|names| names.as_str()).flat_map(|names| names.split(','));
     Observations {
         assertions: AssertionCounts::of_run(&Assertions::read(folder)),
         test_commands: TestCommands::of_run(folder),
-        // Only a search tries enough different faults that each limit can be expected to apply once.
-        checked_limits: if *purpose == RunPurpose::Generated {
-            checked_limits(folder)
-        } else {
-            BTreeMap::new()
-        },
+        checked_limits: checked_limits(folder),
+        waived: waived.map(str::to_owned).collect(),
         refused_calls: repetition::refused_calls(folder),
         has_own_load: false,
     }
 }
 
-/// For each limit in the adapter file, whether the run in `folder` has a check for it.
+/// For each limit in the adapter file, whether the run in `folder` has decided it.
 fn checked_limits(folder: &Path) -> BTreeMap<String, bool> {
     let Ok(info) = recorded_run::info(folder) else { return BTreeMap::new() };
     let Some(limits) = info.options[DESCRIPTION][LIMITS].as_array() else { return BTreeMap::new() };
     let checks = recorded_run::results(folder).map(|it| it.checks).unwrap_or_default();
+    let decided = Vec::from_iter(checks.iter().filter(|it| it.verdict != Verdict::Unknown));
     let has_check =
-        |limit: &str| checks.iter().any(|it| it.name.strip_prefix("limit ") == Some(limit));
+        |limit: &str| decided.iter().any(|it| it.name.strip_prefix("limit ") == Some(limit));
     limits.iter().filter_map(|it| it.as_str()).map(|it| (it.to_owned(), has_check(it))).collect()
 }
 

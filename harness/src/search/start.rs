@@ -95,7 +95,7 @@ pub(crate) fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
         output::note(&format!("note: {}", output::one_line(&remark)));
     }
     let machine = Machine::probe((plan.world != Some(World::Real)).then_some(&spec.out))?;
-    state.campaign.request.untested.waived.extend(spec.waivers.waive.iter().cloned());
+    state.campaign.request.untested.waived.extend(spec.waivers.names());
     let mut untested =
         Untested { missing: BTreeMap::new(), ..state.campaign.request.untested.clone() };
     if shard.is_some() && plan.world.is_none() {

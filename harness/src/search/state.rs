@@ -156,7 +156,7 @@ impl State {
             is_finished: !self.is_unfinished,
             shard_problems: self.merged.iter().flat_map(|merged| merged.problems.clone()).collect(),
             ineffective_faults: ineffective.collect(),
-            comparisons: Vec::new(),
+            ..CampaignFacts::default()
         })
     }
 

@@ -9,6 +9,8 @@ use report::files;
 
 use crate::comparison::nights::compare_nights;
 use crate::comparison::{Group, compare_groups, page, text};
+use crate::evaluation::Waivers;
+use crate::run::process::command_line::quoted;
 use crate::suites::archive::figures_of;
 
 /// Options of `compare`.
@@ -19,6 +21,8 @@ pub(crate) struct CompareSpec {
     /// Exit with 1 if a metric of B has regressed, and with 2 for an undecided slowdown, as a suite does
     #[arg(long)]
     pub(crate) fail_on_regression: bool,
+    #[command(flatten)]
+    pub(crate) waivers: Waivers,
 }
 
 /// The two sides of a comparison, and the form of its output.
@@ -39,7 +43,8 @@ pub struct CompareArgs {
 }
 
 /// Compares two nights or two groups of runs. Having nothing to compare is a failure.
-pub(crate) fn run(CompareSpec { args, fail_on_regression }: &CompareSpec) -> anyhow::Result<Tally> {
+pub(crate) fn run(spec: &CompareSpec) -> anyhow::Result<Tally> {
+    let CompareSpec { args, fail_on_regression, waivers } = spec;
     let nights = figures_of(&args.a).zip(figures_of(&args.b));
     let nights = nights.filter(|(a, b)| a.cases.keys().any(|case| b.cases.contains_key(case)));
     let could_take_turns = nights.is_none();
@@ -58,8 +63,18 @@ pub(crate) fn run(CompareSpec { args, fail_on_regression }: &CompareSpec) -> any
     if *fail_on_regression && comparison.regressions() > 0 {
         return Ok(Tally::from(Exit::Invalid));
     }
+    let mut lacks_case = false;
+    for case in comparison.uncompared.iter().filter(|_| *fail_on_regression) {
+        let waiver = format!("case:{case}");
+        let is_waived = waivers.names().any(|name| name == waiver);
+        let (case, option) = (output::one_line(case), quoted(waiver.as_ref()));
+        let remedy = if is_waived { "waived by" } else { "run it on both sides, or pass" };
+        output::note(&format!("the case {case} was not compared: {remedy} --waive {option}"));
+        lacks_case |= !is_waived;
+    }
     let is_undecided = *fail_on_regression
-        && (comparison.may_serve_less()
+        && (lacks_case
+            || comparison.may_serve_less()
             || comparison.has_clear_slowdown()
             || could_take_turns && comparison.needs_turns());
     Ok(if comparison.has_evidence() && !is_undecided { Tally::done() } else { Tally::planned(1) })

@@ -3,12 +3,12 @@
 use platform::output;
 use report::exit_code::Tally;
 
-use crate::executor::{rate_probe, series};
+use crate::executor::{earlier_runs, series};
 use crate::run::prepare::fit::{note_omitted_faults, omitted_faults};
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::prepare::warnings::{options_without_effect, unread_replicas, warning};
-use crate::run::process::{command_line, start};
-use crate::run::{RunSpec, sealed_world, tally_of};
+use crate::run::process::start;
+use crate::run::{RunSpec, sealed_world};
 
 /// Makes one run, or several. Must be called while the process has one thread.
 pub(crate) fn run(spec: RunSpec) -> anyhow::Result<Tally> {
@@ -23,13 +23,11 @@ pub(crate) fn run(spec: RunSpec) -> anyhow::Result<Tally> {
     if let Some(sentence) = unread_replicas(&run) {
         output::note(&format!("warning: {sentence}"));
     }
-    if run.spec.lacks_rate && run.adapter.is_some() && !run.description().has_own_load() {
-        let Some(rate) = rate_probe::choose_rate(&run)? else { return Ok(tally_of(None)) };
-        run.spec.rate = rate;
-        command_line::add_rate(rate);
-    }
     match run.spec.runs {
-        1 => Ok(tally_of(start::run(run)?.as_ref())),
-        _ => Ok(series::run(&run)?),
+        1 => Ok(earlier_runs::and_main_run(run)?.1),
+        _ => {
+            earlier_runs::make(&mut run)?;
+            Ok(series::run(&run)?)
+        }
     }
 }

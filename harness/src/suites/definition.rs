@@ -8,6 +8,7 @@ use toml::Value;
 
 use super::record::CaseRecord;
 use crate::run::RunSpec;
+use crate::run::prepare::checklist::parse_waiver;
 use crate::scenario::{LIMIT, Scenario, table_arguments};
 use crate::usage::BadUsage;
 
@@ -63,6 +64,8 @@ pub(crate) struct Suite {
     pub(super) is_built_in: bool,
     /// Number of times that an invalid run is repeated with the same inputs.
     pub(super) reruns: u32,
+    /// The requirements that the suite waives, as `--waive` does.
+    pub(super) waive: Vec<String>,
     /// All cases, in the order of the file.
     pub(super) cases: Vec<Case>,
 }
@@ -93,9 +96,16 @@ pub(crate) struct File {
     about: String,
     #[serde(default = "default_reruns")]
     reruns: u32,
+    #[serde(default, deserialize_with = "waivers")]
+    waive: Vec<String>,
     #[serde(default)]
     options: BTreeMap<String, Value>,
     matrix: Vec<Matrix>,
+}
+
+fn waivers<'de, D: serde::Deserializer<'de>>(names: D) -> Result<Vec<String>, D::Error> {
+    let parse = |name: &String| parse_waiver(name).map_err(serde::de::Error::custom);
+    Vec::deserialize(names)?.iter().map(parse).collect()
 }
 
 /// All combinations of workloads, entries of faults, and sets of options.
@@ -204,6 +214,7 @@ fn parse(name: &str, path: &str, text: &str) -> Result<Suite, DefinitionError> {
         about: file.about,
         is_built_in: false,
         reruns: file.reruns,
+        waive: file.waive,
         cases,
     })
 }

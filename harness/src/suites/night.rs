@@ -152,7 +152,7 @@ impl Selection {
         let has_sealed = suite.cases.iter().any(|case| case.spec.is_sealed());
         let machine = Machine::probe(has_sealed.then_some(&spec.out))?;
         let mut untested = Untested::default();
-        untested.waived.extend(spec.waivers.waive.iter().cloned());
+        untested.waived.extend(spec.waivers.names().chain(suite.waive.iter().cloned()));
         skipped.extend(systems.fit_to(&machine, &mut suite.cases, &mut untested));
         untested.announce(shard.is_some())?;
 

@@ -154,6 +154,7 @@ impl Record {
             shard_problems: self.merged.iter().flat_map(|merged| merged.problems.clone()).collect(),
             comparisons: self.changes.items(self).chain(last_good::gaps(self)).collect(),
             ineffective_faults: Vec::new(),
+            cases_not_run: self.not_run().iter().map(|it| it.id.clone()).collect(),
         });
         evaluation.items.sort_by_key(|item| (item.kind == ItemKind::Past, !item.fails()));
         evaluation.notes.extend([

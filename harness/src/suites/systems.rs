@@ -4,7 +4,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use nemesis::fault::{FaultKind, Requirement, fault_kind, is_all, parse_faults};
+use nemesis::fault::{FaultKind, fault_kind, is_all, parse_faults};
 use platform::{FabricChoice, PlatformChoice};
 
 use super::definition::Case;
@@ -132,9 +132,8 @@ impl Systems {
             };
             let group = groups.entry(setting).or_insert(new);
             group.specs.push(subject.applied_to(spec.clone()));
-            group.tests_disks |= faults(spec).iter().any(|kind| {
-                kind.requirements.contains(&Requirement::Disk) || **kind == nemesis::faults::WIPE
-            });
+            group.tests_disks |=
+                faults(spec).into_iter().any(crate::executor::controls::tests_disks);
         }
         groups.into_values().collect()
     }

@@ -188,10 +188,10 @@ pub trait System: Nodes {
     /// Ends such operations at once, because the user has stopped the run.
     fn abandon_load(&self) {}
 
-    /// The number of connections that its test drivers tried, if all failed and nothing else was sent.
+    /// The network counters of a container of a system with its own load; none if it does not run.
     #[doc(hidden)]
-    fn refused_load(&self) -> Option<u64> {
-        None
+    fn traffic(&self, _node: NodeId) -> BoxFuture<'_, Option<crate::own_load::Traffic>> {
+        Box::pin(async { None })
     }
 
     /// Passes on the requests of its programs for a period without faults.

@@ -53,6 +53,11 @@ pub struct Test {
 }
 
 impl Test {
+    /// The name by which filters select the test.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
     /// A test of the quick tier.
     pub fn quick(name: &str, requirements: &[Requirement], body: impl FnOnce() + 'static) -> Test {
         // A sealed world skips all waiting, so it keeps a core busy.

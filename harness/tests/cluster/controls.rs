@@ -44,7 +44,7 @@ fn the_cluster_is_formed_again() {
     std::fs::write(dir.path().join(CLIENT), read(CLIENT).replace(send, &with_token))
         .expect("it is ours");
     let ended = dir.expect_run(0, &["doctor", "--adapter", ADAPTER, "--workload", "register"]);
-    assert!(ended.stdout.contains("invalid by the check linearizable"), "{}", ended.stdout);
+    assert!(ended.stdout.contains("invalid by the check"), "{}", ended.stdout);
     assert!(read("tokens").lines().count() >= 3, "the first cluster, and the control twice");
 }
 

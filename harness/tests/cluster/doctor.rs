@@ -110,7 +110,7 @@ fn the_example_works() {
     for part in ["node.start", "leader", "workload register", "workload session", "node.restart"] {
         assert!(passed.contains(&part), "{part} in {}", ended.stdout);
     }
-    let noticed = "without their data it is invalid by the check linearizable";
+    let noticed = "without their data it is invalid by the check";
     assert!(
         passed.contains(&"control session") && ended.stdout.contains(noticed),
         "{}",

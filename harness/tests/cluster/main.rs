@@ -33,6 +33,7 @@ mod doctor;
 mod ended;
 mod episodes;
 mod events;
+mod every_check;
 mod evidence;
 mod examples;
 mod exit_codes;
@@ -148,6 +149,7 @@ fn tests() -> Vec<test_runner::Test> {
         secrets::tests(),
         exit_codes::tests(),
         evidence::tests(),
+        every_check::tests(),
     ];
     tests.into_iter().flatten().collect()
 }

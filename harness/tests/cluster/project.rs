@@ -102,9 +102,8 @@ impl Project {
         self.write("test.toml", &format!("format = 2\ncompose = 'compose.json'\n{lines}"));
     }
 
-    /// Runs the harness, and returns all that it printed. Text in single quotes is one argument.
-    #[track_caller]
-    pub(crate) fn expect(&self, code: i32, line: &str, texts: &[&str]) -> String {
+    /// Runs the harness. Text in single quotes is one argument.
+    pub(crate) fn execute(&self, line: &str) -> Ended {
         let parts = line.split('\'').enumerate();
         let words = parts.flat_map(|(index, part)| {
             if index % 2 == 1 { vec![part] } else { part.split_whitespace().collect() }
@@ -113,7 +112,13 @@ impl Project {
         command
             .env("BREAKWATER_IMAGE_CACHE", self.dir.path().join("cache"))
             .env("PATH", &self.path);
-        let ended: Ended = self.dir.start_command(command).wait();
+        self.dir.start_command(command).wait()
+    }
+
+    /// Runs the harness, and returns all that it printed.
+    #[track_caller]
+    pub(crate) fn expect(&self, code: i32, line: &str, texts: &[&str]) -> String {
+        let ended = self.execute(line);
         ended.assert_code(code);
         let printed = ended.said();
         for text in texts {
@@ -122,10 +127,10 @@ impl Project {
         printed
     }
 
-    /// A short sealed run of `test.toml`. Later options replace earlier ones.
+    /// A short sealed run of `test.toml`, without a negative control. Later options replace earlier ones.
     #[track_caller]
     pub(crate) fn run(&self, code: i32, options: &str, texts: &[&str]) {
-        self.expect(code, &format!("--adapter test.toml --world sealed --faults none --seed 1 --time-limit 4s {options}"), texts);
+        self.expect(code, &format!("--adapter test.toml --world sealed --faults none --seed 1 --time-limit 4s --waive control {options}"), texts);
     }
 
     /// A file of the latest run.

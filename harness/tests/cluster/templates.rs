@@ -90,15 +90,34 @@ fn a_run_needs_an_accepted_connection() {
     project.write_script("t/first_prepare", GET);
     project.write_script("t/finally_check", GET);
     let refused = GET.replace("8080", "8081");
-    let datagram = format!("{refused}; timeout 1 nslookup name db");
+    // Another waiver replaces that of the control.
+    let run = |code, options: &str, text| {
+        project.run(code, &format!("--waive limits {options}"), &[text])
+    };
     for world in ["--world sealed", "--world real --time-limit 1s"] {
         project.write_script("t/parallel_driver_get", &format!("{refused}; sleep 0.2"));
-        project.run(2, world, &["the load never arrived"]);
-        project.write_script("t/parallel_driver_get", &format!("{datagram}; sleep 0.2"));
-        project.run(0, world, &[]);
+        run(2, world, "the load never arrived: t/parallel_driver_get tried");
+        project.write_script("t/parallel_driver_get", &format!("{refused}; {GET}"));
+        run(0, world, "t/parallel_driver_get fails without the servers");
     }
-    project.write_script("t/parallel_driver_get", &format!("{refused}; {GET}"));
-    project.run(0, "", &[]);
+    project.write_script("t/parallel_driver_get", "sleep 0.2");
+    run(2, "", "no driver sent data");
+
+    // Other traffic from the driver's container is no evidence.
+    project.write_script("t/parallel_driver_get", &format!("{refused}; sleep 0.2"));
+    let mut chatty = service(&format!("{IS_SET_UP}; while sleep 0.1; do {GET}; done"), load());
+    chatty["healthcheck"] = json!({"test": ["CMD-SHELL", GET]});
+    project.describe(json!({"db": service(WEB, json!({})), "load": chatty}), "");
+    run(2, "", "the load never arrived");
+
+    // Nor are the assertions of a server, if a service without test commands makes the load.
+    let tick = assertion("always", "the queue is short", true);
+    let db = format!("(while sleep 1; do {tick} >>$ANTITHESIS_OUTPUT_DIR/sdk.jsonl; done) & {WEB}");
+    for (code, get, text) in [(2, &*refused, "never arrived: load tried"), (0, GET, "arrives")] {
+        let load = service(&format!("while sleep 1; do {get}; done"), json!({}));
+        project.describe(json!({"db": service(&db, json!({})), "load": load}), "");
+        run(code, "", text);
+    }
 }
 
 fn a_search_needs_a_load_that_arrives() {
@@ -116,7 +135,7 @@ fn a_search_needs_a_load_that_arrives() {
     project.expect(
         2,
         search,
-        &["no `sometimes` assertion was ever true", "while all servers were killed"],
+        &["no `sometimes` assertion was ever true", "the load never arrived"],
     );
     project.write_script("t/parallel_driver_get", &driver);
     let printed = project.expect(

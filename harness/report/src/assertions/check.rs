@@ -11,9 +11,14 @@ const BUFFERED: &str = "a program that does not flush each line, as with the C++
                         lose its assertion failures";
 
 impl Assertions {
-    /// The check, with an anomaly for each violated assertion. None if no assertion was evaluated,
-    /// so that the other checks decide such a run.
-    pub fn check(&self) -> Option<Check> {
+    /// Whether a program has evaluated an assertion, or may have. Any program may begin to, so such a run
+    /// gets the check even if its list lacks it.
+    pub fn are_reported(&self) -> bool {
+        self.has_evaluations() || self.unread.is_some()
+    }
+
+    /// The check, with an anomaly for each violated assertion.
+    pub fn check(&self) -> Check {
         let evaluated = self.iter().filter(|assertion| assertion.is_evaluated).count();
         let evaluated = words::counted(evaluated as u64, "evaluated assertion");
         let violations = self
@@ -28,7 +33,7 @@ impl Assertions {
                 format!("{} of {evaluated} did not hold: {}", violations.len(), list(named));
             let anomalies =
                 violations.iter().map(|(assertion, first)| anomaly(assertion, first)).collect();
-            return Some(Check { anomalies, ..Check::new(NAME, Verdict::Invalid, summary) });
+            return Check { anomalies, ..Check::new(NAME, Verdict::Invalid, summary) };
         }
         let mut summary = format!("no violation in {evaluated}");
         let missed = self.iter().filter(|assertion| assertion.is_reached() == Some(false)).count();
@@ -43,9 +48,9 @@ impl Assertions {
         }
         if let Some(unread) = &self.unread {
             let reason = Some(format!("unread output may hide a violation: {unread}"));
-            return Some(Check { reason, ..Check::new(NAME, Verdict::Unknown, summary) });
+            return Check { reason, ..Check::new(NAME, Verdict::Unknown, summary) };
         }
-        self.has_evaluations().then(|| Check::new(NAME, Verdict::Valid, summary))
+        Check::new(NAME, Verdict::Valid, summary)
     }
 
     /// A sentence for a run without an evaluation, whose programs declared assertions or left their

@@ -38,7 +38,8 @@ fn read(text: &str) -> Assertions {
 }
 
 fn verdict(text: &str) -> Option<Verdict> {
-    read(text).check().map(|check| check.verdict)
+    let assertions = read(text);
+    assertions.are_reported().then(|| assertions.check().verdict)
 }
 
 #[test]
@@ -61,10 +62,10 @@ fn a_false_always_and_a_reached_unreachable_are_violations() {
 
 #[test]
 fn without_an_evaluation_there_is_no_check() {
-    assert!(Assertions::read(run_with(&[]).path()).check().is_none());
+    assert!(!Assertions::read(run_with(&[]).path()).are_reported());
     assert_eq!(verdict("{\"antithesis_sdk\": {}}\n\n"), None);
     let declared = read(&(line("always", "a", None) + &line("unreachable", "b", None)));
-    assert!(declared.check().is_none());
+    assert!(!declared.are_reported());
     let told = declared.unevaluated().unwrap();
     assert_eq!(told, "The programs declared 2 assertions and evaluated none");
 }
@@ -73,7 +74,7 @@ fn without_an_evaluation_there_is_no_check() {
 fn output_that_may_have_stayed_in_a_buffer_is_named() {
     let holds = line("always", "m", Some(true));
     assert_eq!(Assertions::read(run_with(&[]).path()).unevaluated(), None);
-    assert!(read("").check().is_none());
+    assert!(!read("").are_reported());
     let told = read("").unevaluated().unwrap();
     assert!(
         told.contains("assertions/n1-1.jsonl is empty: a program that does not flush"),
@@ -82,7 +83,7 @@ fn output_that_may_have_stayed_in_a_buffer_is_named() {
     let told = read(&(line("always", "m", None) + &holds[..40])).unevaluated().unwrap();
     assert!(told.contains("evaluated none, and a file in assertions/ ends within"), "{told}");
     let run = run_with(&[("n1-1.jsonl", &holds), ("n2-1.jsonl", ""), ("n3-1.jsonl", "")]);
-    let check = Assertions::read(run.path()).check().unwrap();
+    let check = Assertions::read(run.path()).check();
     assert_eq!(check.verdict, Verdict::Valid);
     assert!(check.summary.contains("n2-1.jsonl and 1 more are empty"), "{}", check.summary);
 }
@@ -110,7 +111,7 @@ fn half_a_character_hides_no_violation() {
         (r"\\udcff\u00e9", r"\udcffé"),
     ] {
         let text = line("always", "term", Some(false)).replace("term", written);
-        let check = read(&text).check().unwrap();
+        let check = read(&text).check();
         assert_eq!(check.verdict, Verdict::Invalid, "{written}");
         assert_eq!(check.anomalies[0].kind, format!("always \"{shown}\""));
     }
@@ -135,14 +136,14 @@ fn a_torn_last_line_is_left_out_and_garbage_is_unknown() {
     let holds = line("always", "m", Some(true));
     let fails = line("always", "m", Some(false));
     for length in 1..fails.len() - 1 {
-        let check = read(&format!("{holds}{}", &fails[..length])).check().unwrap();
+        let check = read(&format!("{holds}{}", &fails[..length])).check();
         assert_eq!(check.verdict, Verdict::Valid, "{length}");
         assert!(check.summary.ends_with("left out 1 unfinished last line"));
     }
     assert_eq!(verdict(fails.trim_end()), Some(Verdict::Invalid));
     let long = "x".repeat(5 << 20);
     for garbage in ["\0\0", &fails[..40], "{\"antithesis_assert\": {\"hit\": true}}", &long] {
-        let check = read(&format!("{holds}{garbage}\n")).check().unwrap();
+        let check = read(&format!("{holds}{garbage}\n")).check();
         assert_eq!(check.verdict, Verdict::Unknown);
         assert!(check.reason.unwrap().contains("assertions/n1-1.jsonl, line 2: "));
         assert_eq!(verdict(&format!("{garbage}\n{fails}")), Some(Verdict::Invalid));
@@ -155,10 +156,10 @@ fn a_huge_file_is_unknown_and_hides_no_other_file() {
     let folder = run.path().join(NAME);
     let huge = std::fs::File::options().write(true).open(folder.join("n1-1.jsonl")).unwrap();
     huge.set_len(FILE_MAX * 100).unwrap();
-    let check = Assertions::read(run.path()).check().unwrap();
+    let check = Assertions::read(run.path()).check();
     assert!(check.reason.unwrap().contains(&format!("only {FILE_MAX} of")));
     std::fs::write(folder.join("n2-1.jsonl"), line("always", "m", Some(false))).unwrap();
-    assert_eq!(Assertions::read(run.path()).check().unwrap().verdict, Verdict::Invalid);
+    assert_eq!(Assertions::read(run.path()).check().verdict, Verdict::Invalid);
 }
 
 #[test]
@@ -168,7 +169,7 @@ fn many_assertions_do_not_displace_a_violation() {
     text += &line("always", "last", Some(false));
     let assertions = read(&text);
     assert_eq!(assertions.iter().count(), ASSERTIONS_MAX + 1);
-    assert_eq!(assertions.check().unwrap().verdict, Verdict::Invalid);
+    assert_eq!(assertions.check().verdict, Verdict::Invalid);
 }
 
 #[test]

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::{DueOperation, Shortfall};
+use workloads::checker::{Check, Verdict};
+
+use super::{DueOperation, Measurement, Shortfall, outages};
+use crate::checklist::{self, BASELINE};
 use crate::words;
 
 /// An operation is slow if it takes so many times the usual time. The usual time comes from the first
@@ -48,6 +51,46 @@ pub(super) fn after_heal(
             ),
         })
     })
+}
+
+impl Measurement<'_> {
+    /// The check `baseline`: whether the run can tell that service came back as before. That needs reads
+    /// and writes from before the first fault, unless the last ones were all served, and fast.
+    pub(crate) fn baseline_check(&self) -> Check {
+        let first_fault = outages::first_start(self.recording.faults);
+        let heal = self.recording.faults.iter().filter_map(|fault| fault.healed_time).max();
+        let all = super::due::operations(self.recording, &self.load, &[]).operations;
+        let usual = served(&all, |it| it.end < first_fault);
+        let mut late = BTreeMap::<Series<'_>, Vec<&DueOperation<'_>>>::new();
+        for operation in all.iter().filter(|it| heal.is_some_and(|heal| it.sent >= heal)) {
+            late.entry((operation.node, operation.is_write)).or_default().push(operation);
+        }
+        let end = all.iter().map(|it| it.sent).max().unwrap_or_default();
+        let is_good =
+            |it: &&DueOperation<'_>| it.outcome.is_served() && it.end - it.sent < SLOW_MIN;
+        let in_doubt = late.iter().find(|((_, is_write), operations)| {
+            let latest = &operations[operations.len().saturating_sub(LATEST)..];
+            let served = Vec::from_iter(latest.iter().filter(|it| it.outcome.is_served()));
+            usual.keys().all(|(_, writes)| writes != is_write)
+                && served.last().is_some_and(|last| last.sent + RECENT >= end)
+                && !latest.iter().any(is_good)
+        });
+        let Some(((node, is_write), _)) = in_doubt else {
+            let summary = "service after the last heal could be compared with healthy service";
+            return Check::new(BASELINE, Verdict::Valid, summary.to_owned());
+        };
+        let kind = if *is_write { "write" } else { "read" };
+        let summary = format!(
+            "the last {kind}s on {} took {} or more",
+            node.unwrap_or("the system"),
+            words::duration(SLOW_MIN)
+        );
+        let reason = format!(
+            "no {kind} succeeded before the first fault, so the system may have stayed slower; begin \
+             the first fault later"
+        );
+        checklist::unknown(BASELINE, summary, reason)
+    }
 }
 
 fn served<'s, 'a>(

@@ -68,7 +68,10 @@ pub(super) fn section(results: &Results) -> Markup {
                 }
                 table.stack.checks { tbody {
                     @for check in checks { (row(check)) }
-                    @if *group == Group::Run { (recovery_row(&results.recovery)) }
+                    @if *group == Group::Run {
+                        @for check in &results.waived { (row(check)) }
+                        (recovery_row(&results.recovery))
+                    }
                 } }
             }
         }

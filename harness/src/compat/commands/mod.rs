@@ -41,7 +41,12 @@ pub mod compare {
 
     /// Compares two groups of runs.
     pub fn compare(args: &CompareArgs) -> anyhow::Result<i32> {
-        Ok(run(&CompareSpec { args: args.clone(), fail_on_regression: false })?.exit_code())
+        Ok(run(&CompareSpec {
+            args: args.clone(),
+            fail_on_regression: false,
+            waivers: Default::default(),
+        })?
+        .exit_code())
     }
 }
 

@@ -60,6 +60,7 @@ impl RunOptions {
             adapter,
             concurrency,
             seed,
+            ..
         } = ResolvedRun::resolve(RunSpec { args, ..RunSpec::default() })?;
         let [Part { workload, promise, .. }] = parts[..] else {
             return Err(BadUsage("a run of several workloads needs a RunSpec".to_owned()));
@@ -101,6 +102,7 @@ impl RunOptions {
                 args,
                 ..RunSpec::default()
             },
+            earlier_checks: Vec::new(),
             parts: vec![Part { workload, promise, clients: Clients::all(concurrency) }],
             faults,
             all_faults,

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 
 use nemesis::FaultClass;
-use report::analysis::COMPLETE;
+use report::checklist::COMPLETE;
 
 pub(crate) use self::variations::{ExperimentSpace, in_real_world};
 use self::variations::{RunVariant, Variations};

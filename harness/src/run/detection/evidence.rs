@@ -5,6 +5,7 @@ use std::path::Path;
 
 use nemesis::FaultClass;
 use record::FaultRecord;
+use report::checklist::{EXERCISED, NOT_CHECKED};
 use report::exit_code::Exit;
 use report::numbers::RecoveryOutcome;
 use report::recorded_run::{self, RecordedRun};
@@ -24,7 +25,6 @@ use crate::run::{RunSpec, SETTINGS, combined, detection};
 /// of a failure's trigger.
 pub(crate) const SYSTEM_OPTIONS: [&str; 7] =
     ["disk-model", "first-start", "fsync", "setup", "shards", "snapshot-entries", "storage"];
-const EXERCISED: &str = "exercised";
 
 /// Whether the clients of the run in the folder `run` have begun to record operations.
 pub(crate) fn has_load(run: &Path) -> bool {
@@ -166,6 +166,8 @@ fn inconclusive_checks(results: &Results) -> Vec<InconclusiveCheck> {
             // The checker has found a failure, but has not finished its search for others.
             Verdict::Invalid if is_checker && check.reason.is_some() => InconclusiveKind::Undecided,
             Verdict::Valid | Verdict::Invalid => return None,
+            // A check that never got its turn has seen nothing. The reason is a failure of its own.
+            Verdict::Unknown if check.summary == NOT_CHECKED => InconclusiveKind::NothingTested,
             Verdict::Unknown if is_checker && !had_nothing => InconclusiveKind::Undecided,
             // The service that has ended may have crashed.
             Verdict::Unknown if check.name == ENDS => InconclusiveKind::Undecided,

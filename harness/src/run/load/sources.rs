@@ -4,7 +4,7 @@ use nemesis::plan::PlannedFault;
 use platform::NodeId;
 use systems::System;
 use systems::seed::stream;
-use workloads::generator::{Generator, GeneratorOptions};
+use workloads::generator::GeneratorOptions;
 use workloads::workload::{Interface, Workload};
 
 use super::bursts::Bursts;
@@ -87,17 +87,6 @@ pub(in crate::run) fn scheduler(
         scheduler.set_pace(Pace::new(timed, spec.time_limit, served, !run.all_faults));
     }
     scheduler
-}
-
-/// Drops the operations that `--without-operations` names from the generator of a run's first workload.
-pub(crate) fn leave_out(
-    mut generator: Box<dyn Generator>,
-    run: &ResolvedRun,
-) -> Box<dyn Generator> {
-    let left_out = Vec::from_iter(run.spec.left_out_operations().map(str::to_owned));
-    left_out.iter().for_each(|name| generator.switch(name, false));
-    let effects = run.description().effects(run.first().workload.name).clone();
-    read_only::limit(generator, effects, vec![false; run.concurrency], Default::default(), left_out)
 }
 
 /// The workload of each worker.

@@ -10,12 +10,11 @@ use systems::ClientFailure;
 use workloads::checker::{Check, Verdict};
 use workloads::history::{Event, EventKind};
 
-const NAME: &str = "clients";
+const NAME: &str = report::checklist::CLIENTS;
 /// Time after a heal in which connections may still break, in nanoseconds.
 const AFTERMATH: u64 = 5_000_000_000;
 
-/// None if no client program failed.
-pub(super) fn check(events: &[Event], faults: &[FaultRecord], end: u64) -> Option<Check> {
+pub(super) fn check(events: &[Event], faults: &[FaultRecord], end: u64) -> Check {
     let windows = measure::fault_windows(faults, end);
     let mut explained: u64 = 0;
     let mut unexplained: Vec<&Event> = Vec::new();
@@ -32,8 +31,11 @@ pub(super) fn check(events: &[Event], faults: &[FaultRecord], end: u64) -> Optio
     }
     let Some(first) = unexplained.first() else {
         let times = words::counted(explained, "time");
-        let summary = format!("the client program ended {times}, but only during or after faults");
-        return (explained > 0).then(|| Check::new(NAME, Verdict::Valid, summary));
+        let summary = match explained {
+            0 => "the client program answered every request properly".to_owned(),
+            _ => format!("the client program ended {times}, but only during or after faults"),
+        };
+        return Check::new(NAME, Verdict::Valid, summary);
     };
     let summary = format!(
         "the client program replied wrongly, or ended without a fault, in {}",
@@ -46,7 +48,7 @@ pub(super) fn check(events: &[Event], faults: &[FaultRecord], end: u64) -> Optio
         words::moment(first.time),
         first.error.as_deref().unwrap_or_default()
     );
-    Some(Check { reason: Some(reason), ..Check::new(NAME, Verdict::Unknown, summary) })
+    report::checklist::unknown(NAME, summary, reason)
 }
 
 /// Whether a fault may have broken the connection: it is recent, or the node has not served since.
@@ -96,29 +98,32 @@ mod tests {
     }
 
     /// The verdict with a fault from second 10 to second 12.
-    fn verdict(events: &[Event]) -> Option<Verdict> {
+    fn verdict(events: &[Event]) -> Verdict {
         let fault = FaultRecord {
             planned_time: 10 * SECOND,
             installed_time: Some(10 * SECOND + 1),
             healed_time: Some(12 * SECOND),
             ..fixtures::fault("kill", FaultOutcome::Installed)
         };
-        check(events, &[fault], 60 * SECOND).map(|check| check.verdict)
+        check(events, &[fault], 60 * SECOND).verdict
     }
 
     #[test]
     fn only_a_fault_explains_the_end_of_a_client_program() {
-        assert_eq!(verdict(&[completion(1, None), completion(2, Some("no leader"))]), None);
-        assert_eq!(verdict(&[completion(2, ENDED)]), Some(Verdict::Unknown));
-        assert_eq!(verdict(&[completion(10, ENDED)]), Some(Verdict::Valid));
-        assert_eq!(verdict(&[completion(13, None), completion(14, ENDED)]), Some(Verdict::Valid));
-        assert_eq!(verdict(&[completion(1, None), completion(30, ENDED)]), Some(Verdict::Valid));
-        assert_eq!(verdict(&[completion(13, None), completion(30, ENDED)]), Some(Verdict::Unknown));
+        assert_eq!(
+            verdict(&[completion(1, None), completion(2, Some("no leader"))]),
+            Verdict::Valid
+        );
+        assert_eq!(verdict(&[completion(2, ENDED)]), Verdict::Unknown);
+        assert_eq!(verdict(&[completion(10, ENDED)]), Verdict::Valid);
+        assert_eq!(verdict(&[completion(13, None), completion(14, ENDED)]), Verdict::Valid);
+        assert_eq!(verdict(&[completion(1, None), completion(30, ENDED)]), Verdict::Valid);
+        assert_eq!(verdict(&[completion(13, None), completion(30, ENDED)]), Verdict::Unknown);
     }
 
     #[test]
     fn nothing_explains_a_wrong_reply() {
         let wrong = Some("the client program answered read by `ok` without `value`");
-        assert_eq!(verdict(&[completion(11, wrong)]), Some(Verdict::Unknown));
+        assert_eq!(verdict(&[completion(11, wrong)]), Verdict::Unknown);
     }
 }

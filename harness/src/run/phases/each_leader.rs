@@ -14,7 +14,7 @@ use workloads::history::EventKind;
 use crate::run::load::runner::{Dispatcher, RunnerError};
 use crate::run::nodes::cluster::{Cluster, OPERATOR_TIMEOUT};
 
-const NAME: &str = "leaders";
+const NAME: &str = report::checklist::LEADERS;
 /// Time in which a node must become the leader.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Time after a transfer in which the other nodes learn of it.
@@ -29,7 +29,7 @@ pub(in crate::run) async fn read(
     system: &dyn System,
     cluster: &Cluster,
     dispatcher: &mut Dispatcher,
-) -> Result<Option<Check>, RunnerError> {
+) -> Result<Check, RunnerError> {
     let mut rounds = Vec::new();
     for &node in cluster.served() {
         let led = make_leader(system, cluster, node).await;
@@ -44,8 +44,7 @@ pub(in crate::run) async fn read(
     Ok(check(&rounds))
 }
 
-/// None for a workload that has nothing to read at its end.
-fn check(rounds: &[(NodeId, Round)]) -> Option<Check> {
+fn check(rounds: &[(NodeId, Round)]) -> Check {
     let mut led = Vec::new();
     let mut failures = Vec::new();
     for (node, round) in rounds {
@@ -59,9 +58,10 @@ fn check(rounds: &[(NodeId, Round)]) -> Option<Check> {
     let leaders = if led.is_empty() { "no node".to_owned() } else { words::list(&led) };
     let summary = format!("the final reads were repeated with {leaders} as leader");
     if failures.is_empty() {
-        return (!led.is_empty()).then(|| Check::new(NAME, Verdict::Valid, summary));
+        let no_reads = "each node became the leader; the workload has no final reads".to_owned();
+        return Check::new(NAME, Verdict::Valid, if led.is_empty() { no_reads } else { summary });
     }
-    Some(Check { reason: Some(failures.join("; ")), ..Check::new(NAME, Verdict::Unknown, summary) })
+    report::checklist::unknown(NAME, summary, failures.join("; "))
 }
 
 async fn make_leader(system: &dyn System, cluster: &Cluster, node: NodeId) -> Result<(), String> {
@@ -93,12 +93,10 @@ mod tests {
 
     #[test]
     fn only_a_successful_read_under_each_leader_is_valid() {
-        let verdict = |first, second| {
-            check(&[(NodeId(1), first), (NodeId(2), second)]).map(|check| check.verdict)
-        };
-        assert_eq!(verdict(Ok((3, 3)), Ok((3, 1))), Some(Verdict::Valid));
-        assert_eq!(verdict(Ok((3, 3)), Ok((3, 0))), Some(Verdict::Unknown));
-        assert_eq!(verdict(Ok((3, 3)), Err("refused".to_owned())), Some(Verdict::Unknown));
-        assert_eq!(verdict(Ok((0, 0)), Ok((0, 0))), None);
+        let verdict = |first, second| check(&[(NodeId(1), first), (NodeId(2), second)]).verdict;
+        assert_eq!(verdict(Ok((3, 3)), Ok((3, 1))), Verdict::Valid);
+        assert_eq!(verdict(Ok((3, 3)), Ok((3, 0))), Verdict::Unknown);
+        assert_eq!(verdict(Ok((3, 3)), Err("refused".to_owned())), Verdict::Unknown);
+        assert_eq!(verdict(Ok((0, 0)), Ok((0, 0))), Verdict::Valid);
     }
 }

@@ -127,9 +127,8 @@ mod tests {
         };
         let address = |port| (NodeId(port + 1), SocketAddr::from(([127, 0, 0, 1], port)));
         let addresses = (0..).take(nodes.len()).map(address).collect();
-        let check = replicas::check(&Listing(nodes.iter().map(list).collect()), &addresses).await?;
-        assert_eq!(check.verdict, Verdict::Invalid);
-        Some(check.summary)
+        let check = replicas::check(&Listing(nodes.iter().map(list).collect()), &addresses).await;
+        (check.verdict == Verdict::Invalid).then_some(check.summary)
     }
 
     #[tokio::test]

@@ -1,6 +1,7 @@
 //! The phases of a run on a cluster that serves, and the checks that need running nodes.
 
 mod client_programs;
+pub(crate) mod control;
 pub(crate) mod convergence;
 pub(crate) mod each_leader;
 pub(crate) mod exercised;

@@ -1,21 +1,23 @@
 //! The check `cluster`: whether the nodes of a user's system have formed one cluster, and share its data.
 //!
 //! A node that never joined still answers its status, and clients that follow the leader never ask it.
-//! A run on such nodes would test a single server. Each step is tried only if the earlier ones show
-//! too little:
+//! A run on such nodes would test fewer servers than it claims. So each node needs evidence, and each step
+//! is tried only for the nodes that still lack it:
 //!
-//! 1. In the history, each node has returned data that another node has returned too.
-//! 2. After the run, each node returns what the leader returns.
-//! 3. If only the leader answers, all replicas have the same digest. Otherwise the leader is killed,
-//!    and another node must return data.
+//! 1. In the history, the node has returned data that the leader has returned too.
+//! 2. After the run, the node returns what the leader returns.
+//! 3. A node that refuses reads has served operations earlier, or has the digest of the leader.
+//! 4. Leaders are killed one after the other, and the nodes that take over return data. A cluster that
+//!    survives the loss of `f` nodes, and in which a single node cannot serve, has `2f + 1` members.
 //!
-//! The reads of steps 2 and 3 are no part of the history, because a follower may rightly lag.
+//! The reads of steps 2 and 4 are no part of the history, because a follower may rightly lag.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use platform::NodeId;
+use report::checklist::{self, CLUSTER};
 use report::operations::pair;
 use report::words;
 use systems::service::Exposure;
@@ -26,7 +28,7 @@ use workloads::generator::Invocation;
 use workloads::history::{Event, EventKind, Value};
 use workloads::workload::Workload;
 
-use crate::failure::CLUSTER;
+use super::replicas;
 use crate::run::nodes::cluster::Cluster;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::process::overtime;
@@ -40,8 +42,12 @@ const HISTORY_READS: usize = 2_000;
 const POLL: Duration = Duration::from_millis(250);
 /// Time for a client to connect.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
+/// A single node gets twice the time of a failover, and this time, to show that it can serve alone.
+const ALONE_MIN: Duration = Duration::from_secs(1);
+const SUMMARY: &str = "the nodes may not have formed one cluster";
 const JOIN_HINT: &str = "if nodes join the first node, write `wait-for-first = true` in [node]";
-const FAILOVER_HINT: &str = "if the system has no failover, write `failover = false` in [cluster]";
+const FAILOVER_HINT: &str = "if the system has no failover, write `failover = false` in [cluster]; \
+                             `replica.digest` is evidence too";
 
 /// The reads of one workload that have returned data.
 struct ReadsWithData {
@@ -50,61 +56,42 @@ struct ReadsWithData {
     latest: Vec<Invocation>,
     /// The node that answered the latest read.
     last_node: NodeId,
-    /// The nodes that have returned the same data as another node.
+    /// The nodes that equal results link to that node.
     sharing: BTreeSet<NodeId>,
 }
 
-/// None if the history shows enough, or if the system is not one whose nodes could stay apart. A leader
-/// that this check kills is started again only if `restarts_leader`.
+/// May kill nodes. With `--hold` they are started again.
 pub(crate) async fn check(
     system: &dyn System,
     cluster: &Cluster,
     options: &ResolvedRun,
     events: &[Event],
     stop: &Stop,
-    restarts_leader: bool,
-) -> Option<Check> {
-    // Built-in systems check their members at the start, and test commands bring their own checks.
-    let description = options.adapter.as_ref().filter(|it| !it.has_own_load())?;
-    if cluster.served().len() < 2 || description.external.is_some() {
-        return None;
-    }
+) -> Check {
+    let unknown = |reason| checklist::unknown(CLUSTER, SUMMARY, reason);
     let reads = reads_with_data(options, events);
-    if reads.as_ref().is_some_and(|reads| reads.sharing.len() == cluster.served().len()) {
-        return None;
-    }
     let succeeded = events.iter().filter(|event| event.kind == EventKind::Ok);
     let serving = BTreeSet::from_iter(succeeded.filter_map(node_of));
+    let Some(leader) = reads.as_ref().map(|it| it.last_node).or(serving.first().copied()) else {
+        return unknown("no operation succeeded".to_owned());
+    };
     let mut probe = Probe {
         system,
         cluster,
         options,
         stop,
-        leader: reads.as_ref().map(|it| it.last_node).or(serving.first().copied())?,
+        leader,
+        members: reads.as_ref().map_or([leader].into(), |reads| reads.sharing.clone()),
+        killed: BTreeSet::new(),
         reads,
         clients: BTreeMap::new(),
     };
-    let outcome = match probe.compare_followers().await {
-        Some(outcome) => outcome,
-        // The history has a failover, or its workload was served by several nodes.
-        None if serving.len() > 1 => return None,
-        None if !probe.can_fail_over() => return None,
-        None if super::replicas::are_equal(system, &cluster.addresses()).await => return None,
-        None => probe.fail_over(restarts_leader).await,
-    };
+    let outcome = probe.gather(serving).await;
     overtime::end();
-    Some(match outcome {
-        Ok(summary) => Check::new(CLUSTER, Verdict::Valid, summary),
-        Err(reason) => {
-            let summary = "the nodes may not have formed one cluster".to_owned();
-            Check { reason: Some(reason), ..Check::new(CLUSTER, Verdict::Unknown, summary) }
-        }
-    })
-}
-
-/// Whether the history has reads that the check can repeat on other nodes.
-pub(crate) fn can_compare_reads(options: &ResolvedRun, events: &[Event]) -> bool {
-    reads_with_data(options, events).is_some()
+    match outcome {
+        Ok(check) => check,
+        Err(reason) => unknown(reason),
+    }
 }
 
 /// Whether a node without any data could not give this result of a read.
@@ -151,8 +138,14 @@ fn reads_with_data(options: &ResolvedRun, events: &[Event]) -> Option<ReadsWithD
                 latest.push(read);
             }
         }
-        let sharing = nodes_by_result.into_values().filter(|nodes| nodes.len() > 1).flatten();
-        let sharing = sharing.collect();
+        // Two halves of a cluster may each share data of their own.
+        let mut sharing = BTreeSet::from([last_node?]);
+        let is_linked = |sharing: &BTreeSet<NodeId>, nodes: &BTreeSet<NodeId>| {
+            !nodes.is_disjoint(sharing) && !nodes.is_subset(sharing)
+        };
+        while let Some(nodes) = nodes_by_result.values().find(|nodes| is_linked(&sharing, nodes)) {
+            sharing.extend(nodes);
+        }
         Some(ReadsWithData { workload: part.workload, latest, last_node: last_node?, sharing })
     })
 }
@@ -176,6 +169,9 @@ struct Probe<'a> {
     stop: &'a Stop,
     /// The node with which the other nodes are compared.
     leader: NodeId,
+    /// The nodes that are known to share the data.
+    members: BTreeSet<NodeId>,
+    killed: BTreeSet<NodeId>,
     reads: Option<ReadsWithData>,
     clients: BTreeMap<NodeId, Box<dyn Client>>,
 }
@@ -189,8 +185,8 @@ impl Probe<'_> {
         self.stop.requested() || overtime::is_over(began, self.limit())
     }
 
-    /// Makes the latest reads on each node but `except`.
-    async fn read_all(&mut self, except: Option<NodeId>) -> BTreeMap<NodeId, Answers> {
+    /// Makes the latest reads on each node that runs.
+    async fn read_all(&mut self) -> BTreeMap<NodeId, Answers> {
         let Some(ReadsWithData { workload, latest, .. }) = &self.reads else {
             return BTreeMap::new();
         };
@@ -200,7 +196,7 @@ impl Probe<'_> {
             self.clients.entry(node).or_insert_with(connect);
         }
         let limit = self.options.spec.operation_timeout;
-        let clients = self.clients.iter_mut().filter(|(node, _)| Some(**node) != except);
+        let clients = self.clients.iter_mut().filter(|(node, _)| !self.killed.contains(node));
         let asked = clients.map(|(&node, client)| async move {
             let mut answers = Answers::new();
             // A node that lets one read time out would let all of them time out.
@@ -212,39 +208,77 @@ impl Probe<'_> {
         join_all(asked).await.into_iter().collect()
     }
 
-    /// Waits until every node has the data of the leader. None if only the leader answers reads.
-    async fn compare_followers(&mut self) -> Option<Result<String, String>> {
-        let mut with_data = self.reads.as_ref()?.sharing.clone();
-        let excuses_refusals = !self.options.description().has_failover();
+    /// The nodes without evidence.
+    fn missing(&self) -> Vec<NodeId> {
+        self.cluster.served().iter().copied().filter(|it| !self.members.contains(it)).collect()
+    }
+
+    /// The error is the reason why the evidence is missing. `serving` are the nodes that served operations.
+    async fn gather(&mut self, serving: BTreeSet<NodeId>) -> Result<Check, String> {
+        let valid = |summary: &str| Ok(Check::new(CLUSTER, Verdict::Valid, summary.to_owned()));
+        self.compare_followers().await?;
+        if self.missing().is_empty() {
+            return valid("all nodes return the same data");
+        }
+        // The checks of the history would notice a node that has served other data.
+        self.members.extend(serving);
+        if !self.missing().is_empty() {
+            let addresses = self.cluster.addresses();
+            self.members.extend(replicas::equal_to(self.system, &addresses, self.leader).await);
+        }
+        if self.missing().is_empty() {
+            return valid("each node has served operations, or has the digest of the leader");
+        }
+        let silent = words::list(&Vec::from_iter(self.missing().iter().map(NodeId::to_string)));
+        let silent = format!("{silent} served no operation");
+        let description = self.options.description();
+        if !description.has_failover() {
+            let check = checklist::unknown(CLUSTER, SUMMARY, silent);
+            return Ok(checklist::waived(check, "`failover = false` in the adapter file"));
+        }
+        let can_kill = description.external.is_none()
+            && self.cluster.service_of(self.leader).exposures.contains(&Exposure::Kill);
+        if !can_kill {
+            return Err(format!("{silent}; {FAILOVER_HINT}"));
+        }
+        let outcome = self.fail_over().await;
+        if self.options.spec.hold {
+            self.run_only(self.cluster.served())?;
+        }
+        match outcome {
+            Ok(summary) => valid(&summary),
+            Err(seen) => Err(format!("{silent}, and {seen}; {JOIN_HINT}; {FAILOVER_HINT}")),
+        }
+    }
+
+    /// Waits until every node that answers reads has the data of the leader.
+    async fn compare_followers(&mut self) -> Result<(), String> {
         let began = Instant::now();
-        loop {
-            let all = self.read_all(None).await;
-            let answering = Vec::from_iter(all.iter().filter(|(_, it)| has_answered(it)));
-            if answering.iter().all(|(node, _)| **node != self.leader) {
-                self.leader = answering.first().map_or(self.leader, |(node, _)| **node);
-            }
-            if answering.len() < 2 {
-                return None;
-            }
-            let agreeing = all.iter().filter(|(_, answers)| agree(answers, &all[&self.leader]));
-            with_data.extend(agreeing.map(|(node, _)| *node));
-            let lacks_data = |(node, answers): &(&NodeId, &Answers)| {
-                !with_data.contains(node) && (has_answered(answers) || !excuses_refusals)
-            };
-            let lacking = Vec::from_iter(all.iter().filter(lacks_data).map(describe));
+        while !self.missing().is_empty() {
+            let mut all = self.read_all().await;
+            all.retain(|_, answers| has_answered(answers));
+            let known = all.keys().find(|node| self.members.contains(node));
+            // After a failover, the new leader may be the only node that answers.
+            let Some(&leader) = known.or(all.keys().next()) else { break };
+            self.leader = leader;
+            let agreeing = all.iter().filter(|(_, answers)| agree(answers, &all[&leader]));
+            let agreeing = agreeing.filter(|(_, answers)| self.has_data(answers));
+            self.members.extend(Vec::from_iter(agreeing.map(|(node, _)| *node)));
+            let lacking = all.iter().filter(|(node, _)| !self.members.contains(node));
+            let lacking = Vec::from_iter(lacking.map(describe));
             if lacking.is_empty() {
-                let nodes = Vec::from_iter(with_data.iter().map(NodeId::to_string));
-                return Some(Ok(format!("{} return the same data", words::list(&nodes))));
+                break;
             }
             if self.is_over(began) {
-                let (leader, limit) = (self.leader, self.limit());
-                return Some(Err(format!(
-                    "not every node got the data of {leader} within {limit:?}: {}; {JOIN_HINT}",
+                return Err(format!(
+                    "not every node got the data of {leader} within {:?}: {}; {JOIN_HINT}",
+                    self.limit(),
                     lacking.join(", ")
-                )));
+                ));
             }
             sleep(POLL).await;
         }
+        Ok(())
     }
 
     fn has_data(&self, answers: &Answers) -> bool {
@@ -252,46 +286,90 @@ impl Probe<'_> {
         reads.zip(answers).any(|(read, it)| it.as_ref().is_ok_and(|it| is_data(&read.value, it)))
     }
 
-    /// One of two nodes is no majority.
-    fn can_fail_over(&self) -> bool {
-        self.options.description().has_failover()
-            && self.cluster.served().len() > 2
-            && self.cluster.service_of(self.leader).exposures.contains(&Exposure::Kill)
+    /// Step 4. The error says what was seen instead.
+    async fn fail_over(&mut self) -> Result<String, String> {
+        let mut running = self.cluster.served().to_vec();
+        let (nodes, first) = (running.len(), self.leader);
+        let mut slowest = Duration::ZERO;
+        for _ in 0..((nodes - 1) / 2).max(1) {
+            let leader = self.leader;
+            running.retain(|node| *node != leader);
+            let began = Instant::now();
+            let served = self.await_data(&running, None).await;
+            served.map_err(|seen| format!("after {leader} was killed {seen}"))?;
+            slowest = slowest.max(began.elapsed());
+            if self.missing().is_empty() {
+                return Ok("each node has served data as the leader".to_owned());
+            }
+        }
+        if self.await_data(&[first], Some(slowest * 2 + ALONE_MIN)).await.is_err() {
+            return match nodes % 2 {
+                1 => Ok(format!(
+                    "the cluster needs a majority, and survived the loss of {} of its {nodes} nodes",
+                    nodes / 2
+                )),
+                _ => Err(format!("a failover shows only that {} nodes are members", nodes - 1)),
+            };
+        }
+        for node in self.missing() {
+            let served = self.await_data(&[node], None).await;
+            served.map_err(|seen| format!("{first} serves alone, but with only {node} {seen}"))?;
+        }
+        Ok("each node serves the data when it runs alone".to_owned())
     }
 
-    /// Kills the leader, and waits until another node leads and returns data. That data may be old,
-    /// because asynchronous replication loses the last writes, but only the leader can be its source.
-    async fn fail_over(&mut self, restarts_leader: bool) -> Result<String, String> {
-        let leader = self.leader;
+    /// Kills all other nodes, and starts those of `nodes` that were killed.
+    fn run_only(&mut self, nodes: &[NodeId]) -> Result<(), String> {
+        for &node in self.cluster.served().iter().filter(|node| !nodes.contains(node)) {
+            if self.killed.insert(node) {
+                self.cluster
+                    .kill(node)
+                    .map_err(|error| format!("{node} was not killed: {error}"))?;
+            }
+        }
+        for &node in nodes.iter().filter(|node| self.killed.remove(node)) {
+            self.cluster.restart(node).map_err(|error| format!("{node} did not start: {error}"))?;
+        }
+        Ok(())
+    }
 
-        self.cluster.kill(leader).map_err(|error| format!("{leader} was not killed: {error}"))?;
+    /// Runs only `nodes`, and waits until one of them leads and returns data. That data may be old, because
+    /// asynchronous replication loses the last writes, but only the first leader can be its source. The
+    /// `patience` counts from the first answer to a status request.
+    async fn await_data(
+        &mut self,
+        nodes: &[NodeId],
+        patience: Option<Duration>,
+    ) -> Result<(), String> {
+        self.run_only(nodes)?;
         let began = Instant::now();
-        let outcome = loop {
+        let mut answered = None;
+        loop {
             sleep(POLL).await;
-            let statuses = self.cluster.statuses().await;
-            let successor = statuses.iter().find(|(node, it)| it.leads && **node != leader);
-            let mut seen = "no other node leads".to_owned();
-            if let Some((&successor, _)) = successor {
-                let answers = self.read_all(Some(leader)).await.remove(&successor);
-                match answers {
-                    Some(answers) if !self.has_data(&answers) => {
-                        seen = describe((&successor, &answers));
+            let mut statuses = self.cluster.statuses().await;
+            statuses.retain(|node, _| nodes.contains(node));
+            let mut seen = "no node leads".to_owned();
+            if statuses.values().any(|status| status.leads) {
+                let mut all = self.read_all().await;
+                for (&node, _) in statuses.iter().filter(|(_, status)| status.leads) {
+                    match all.remove(&node) {
+                        Some(answers) if !self.has_data(&answers) => {
+                            seen = describe((&node, &answers));
+                        }
+                        _ => {
+                            self.leader = node;
+                            self.members.insert(node);
+                            return Ok(());
+                        }
                     }
-                    _ => break Ok(format!("{successor} took over when {leader} was killed")),
                 }
             }
-            if self.is_over(began) {
-                break Err(format!(
-                    "only {leader} has served operations, and {:?} after it was killed {seen}; \
-                     {JOIN_HINT}; {FAILOVER_HINT}",
-                    self.limit()
-                ));
+            answered = answered.or((!statuses.is_empty()).then(Instant::now));
+            let is_over = answered.zip(patience).is_some_and(|(since, it)| since.elapsed() >= it);
+            if is_over || self.is_over(began) {
+                return Err(format!("{seen} for {:?}", self.limit()));
             }
-        };
-        if restarts_leader && let Err(error) = self.cluster.restart(leader) {
-            return Err(format!("{leader} was not started again: {error}"));
         }
-        outcome
     }
 }
 

@@ -11,19 +11,20 @@ use nemesis::plan::PlannedFault;
 use nemesis::record::{FaultRecord, OPTIONAL};
 use nemesis::sequence::{Sequence, awaits_leader};
 use platform::{NodeId, output};
+use report::checklist::{CLIENTS, CLUSTER, LEADERS, REPLICAS, TERMS};
 use report::figures::{LoadRecord, Pacing};
 use report::results::RunFacts;
 use sealed::requests::Request;
 use systems::own_load::is_final_check;
 use systems::setup::processes;
 use systems::{ReadMode, System};
-use workloads::checker::{Check, Verdict};
+use workloads::checker::Check;
 use workloads::history::Event;
 
 use super::convergence::Replicas;
 use super::{
-    client_programs, convergence, each_leader, final_reads, recovery, replicas, test_commands,
-    untested_faults, unused_disks,
+    client_programs, control, convergence, each_leader, final_reads, recovery, replicas,
+    test_commands, untested_faults, unused_disks,
 };
 use crate::failure::Failure;
 use crate::run::World;
@@ -40,7 +41,7 @@ use crate::run::process::overtime;
 use crate::run::process::progress::ProgressPrinter;
 use crate::run::process::stop::Stop;
 use crate::run::records::run_folder::RunFolder;
-use crate::run::spec::{FinalReads, FirstStart};
+use crate::run::spec::FirstStart;
 use crate::run::watchers::crash_watch::CrashWatch;
 use crate::run::watchers::episode_watch::EpisodeWatch;
 use crate::run::watchers::log_watch::LogWatch;
@@ -63,15 +64,14 @@ pub(crate) struct Recorded {
 }
 
 /// The inputs of a run, and its folder.
-pub(in crate::run) struct Setting<'a> {
-    pub(in crate::run) options: &'a ResolvedRun,
-
-    pub(in crate::run) chosen: &'a ChosenPlatform,
-    pub(in crate::run) run_folder: &'a RunFolder,
+pub(crate) struct Setting<'a> {
+    pub(crate) options: &'a ResolvedRun,
+    pub(crate) chosen: &'a ChosenPlatform,
+    pub(crate) run_folder: &'a RunFolder,
 }
 
 /// Makes the phases on a cluster that serves.
-pub(in crate::run) async fn record(
+pub(crate) async fn record(
     Setting { options, chosen, run_folder }: Setting<'_>,
     system: &Arc<dyn System>,
     cluster: &Arc<Cluster>,
@@ -79,6 +79,10 @@ pub(in crate::run) async fn record(
     mut stop: Stop,
 ) -> Result<Recorded, RunError> {
     let spec = &options.spec;
+    let checklist = options.checklist();
+    let folder = &run_folder.path();
+    // The negative control of a compose application runs each test command once, in place of a load.
+    let is_rehearsal = spec.control.is_some() && options.description().has_own_load();
     let history = HistoryRecorder::create(&run_folder.file("history.jsonl"))?;
     let schedule = Recorder::create(&run_folder.file("schedule.jsonl"))?;
     let plan = timed(&options.plan);
@@ -118,7 +122,12 @@ pub(in crate::run) async fn record(
     let mut workers = Workers::with_slots(&clients, &factory, options.limits(), &first_slots);
     tokio::select! {
         biased;
-        () = async { cluster.supervise(system.before_load()).await; workers.opened().await } => {}
+        () = async {
+            if !is_rehearsal {
+                cluster.supervise(system.before_load()).await;
+            }
+            workers.opened().await
+        } => {}
         () = stop.wait() => {}
     }
     let addresses = cluster.addresses();
@@ -208,7 +217,14 @@ pub(in crate::run) async fn record(
     };
     let mut dispatched = Dispatched::default();
     let mut crash_watch = CrashWatch::new(options, cluster);
+    let mut rehearsal = None;
     let main = async {
+        if is_rehearsal {
+            let (system, dispatcher, stop) = (system.as_ref(), &mut dispatcher, stop.clone());
+            let subject = control::Subject { options, system, cluster, dispatcher, folder, stop };
+            rehearsal = Some(control::rehearse(subject).await);
+            return Ok(());
+        }
         let Some(episodes) = &mut episodes else {
             return dispatcher.run_main(&mut nemesis, &mut dispatched).await;
         };
@@ -307,13 +323,11 @@ pub(in crate::run) async fn record(
     crash_watch.note_heal();
     crash_watch.unless_crashed(recover).await;
     let mut node_checks = Vec::new();
-    let is_cut_short = crash_watch.crashed.is_some();
+    let is_cut_short = crash_watch.crashed.is_some() || spec.control.is_some();
     if let Some(node) = crash_watch.crashed {
         recovery = recovery::Recovery::new(options);
         facts.final_heal = None;
         facts.proved = Some(format!("{node} crashed"));
-        let summary = format!("the run ended at the crash of {node}, without final reads");
-        node_checks.push(Check::new(report::analysis::COMPLETE, Verdict::Unknown, summary));
     }
     if let Some(episodes) = &episodes {
         episodes.name_episode(&mut recovery);
@@ -352,9 +366,9 @@ pub(in crate::run) async fn record(
             Err(error) => facts.harness_failures.push(output::chain(&error)),
         }
     }
-    if spec.final_reads == FinalReads::EachLeader && facts.recovery.is_some() {
+    if checklist.has(LEADERS) && facts.recovery.is_some() {
         match each_leader::read(system.as_ref(), cluster, &mut dispatcher).await {
-            Ok(check) => node_checks.extend(check),
+            Ok(check) => node_checks.push(check),
             Err(error) => facts.harness_failures.push(output::chain(&error)),
         }
     }
@@ -395,7 +409,10 @@ pub(in crate::run) async fn record(
         Ok(roles) => facts.roles = roles,
         Err(error) => facts.harness_failures.push(format!("cannot record roles: {error}")),
     }
-    node_checks.extend(super::terms::check(&facts.roles, description.has_true_terms()));
+    if checklist.has(TERMS) || spec.control.is_some() && description.has_true_terms() == Some(true)
+    {
+        node_checks.push(super::terms::check(&facts.roles, description.has_true_terms()));
+    }
     match logs.stop().await {
         Ok(_) if description.log_rules().never_has_errors() => {}
         Ok(quiet) => cluster.allow_errors_outside(&quiet),
@@ -406,6 +423,15 @@ pub(in crate::run) async fn record(
     if description.external.is_none() && !spec.earlier_release && !spec.rate_probe {
         let timeline = Timeline { folder: &run_folder.path(), began, faults: &dispatched.faults };
         node_checks.extend(cluster.check_agreement(&timeline));
+    }
+    if spec.control.is_some() && facts.recovery.is_some() && !stop.requested() {
+        let (system, dispatcher, stop) = (system.as_ref(), &mut dispatcher, stop.clone());
+        let subject = control::Subject { options, system, cluster, dispatcher, folder, stop };
+        node_checks.push(match rehearsal.transpose() {
+            Ok(rehearsal) => control::run(subject, rehearsal).await,
+            Err(reason) => control::Observed::NotMade { reason }.check(),
+        });
+        facts.end = began.elapsed().as_nanos() as u64;
     }
     let mut load = load_record(&dispatcher, options, cluster, &sequence, began);
     load.starved = starved;
@@ -422,8 +448,8 @@ pub(in crate::run) async fn record(
     facts.shed_starts = load.dropped.iter().map(|backlog| backlog.count).sum();
     let (events, _) = dispatcher.finish();
     // Ctrl-C ends the client programs too.
-    if !facts.interrupted {
-        node_checks.extend(client_programs::check(&events, &dispatched.faults, facts.end));
+    if checklist.has(CLIENTS) && !facts.interrupted {
+        node_checks.push(client_programs::check(&events, &dispatched.faults, facts.end));
     }
     if description.has_own_load() {
         node_checks.insert(
@@ -432,13 +458,12 @@ pub(in crate::run) async fn record(
                 &events,
                 &dispatched.faults,
                 description.test_commands(&spec.workload).any(is_final_check),
-                system.refused_load(),
             ),
         );
     }
-    let mut replicas = match is_cut_short {
-        true => None,
-        false => replicas::check(system.as_ref(), &addresses).await,
+    let mut replicas = match checklist.has(REPLICAS) && !is_cut_short {
+        true => Some(replicas::check(system.as_ref(), &addresses).await),
+        false => None,
     };
     if let Some(compared) = compared {
         replicas = compared.finish(replicas).await;
@@ -446,17 +471,15 @@ pub(in crate::run) async fn record(
     if let Some(episodes) = episodes {
         replicas = episodes.finish(replicas);
     }
-    // Replicas that have not caught up cannot be compared, and the recovery names them.
-    let is_news = |check: &Check| check.verdict != Verdict::Unknown || facts.recovery.is_some();
-    node_checks.extend(replicas.filter(is_news));
+    node_checks.extend(replicas);
     if let Some(old) = old_versions.filter(|_| !is_cut_short) {
         node_checks.push(old.check(system.as_ref(), cluster).await);
     }
     // This check comes last, because it may kill the leader.
-    if facts.recovery.is_some() && !facts.interrupted && !spec.earlier_release && !spec.rate_probe {
+    if checklist.has(CLUSTER) && facts.recovery.is_some() && !facts.interrupted {
         let system = system.as_ref();
-        let check = super::one_cluster::check(system, cluster, options, &events, &stop, spec.hold);
-        node_checks.extend(check.await);
+        let check = super::one_cluster::check(system, cluster, options, &events, &stop);
+        node_checks.push(check.await);
     }
     let mut node_failures = recovery.failures;
     node_failures.extend(facts.node_findings.iter().cloned().map(crashes::reported));
@@ -470,7 +493,7 @@ pub(in crate::run) async fn record(
 }
 
 /// Waits for test commands, and ends them if the user stops the run.
-async fn until_stopped<T>(
+pub(super) async fn until_stopped<T>(
     system: &dyn System,
     stop: &mut Stop,
     commands: impl Future<Output = T>,

@@ -24,13 +24,10 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 pub(in crate::run) type States = Vec<(NodeId, ReplicaState)>;
 
-/// Compares the nodes; none if the system does not tell their states, or has one node.
-pub(crate) async fn check(
-    system: &dyn System,
-    nodes: &BTreeMap<NodeId, SocketAddr>,
-) -> Option<Check> {
+/// Compares the states of the nodes.
+pub(crate) async fn check(system: &dyn System, nodes: &BTreeMap<NodeId, SocketAddr>) -> Check {
     if let Some(difference) = super::member_lists::difference(system, nodes).await {
-        return Some(difference);
+        return difference;
     }
     let began = Instant::now();
     let mut states = read(system, nodes).await;
@@ -43,13 +40,10 @@ pub(crate) async fn check(
         sleep(PAUSE).await;
         let earlier = std::mem::replace(&mut states, read(system, nodes).await);
         if let Some(summary) = behind(&earlier, &states) {
-            return Some(Check::new(NAME, Verdict::Invalid, summary));
+            return Check::new(NAME, Verdict::Invalid, summary);
         }
     }
     let failure = system.replica_failure();
-    if (states.is_empty() && failure.is_none()) || nodes.len() == 1 {
-        return None;
-    }
     let left_out = left_out(nodes.keys().copied(), &states);
     let mut check = compare(&states).unwrap_or_else(|| Check {
         reason: failure
@@ -63,22 +57,31 @@ pub(crate) async fn check(
     if !left_out.is_empty() {
         check.summary += &format!("; not compared: {}", left_out.join(", "));
     }
-    Some(check)
+    check
 }
 
-/// Whether all nodes tell the same state, which is not their first. False if the system tells no states.
-pub(super) async fn are_equal(system: &dyn System, nodes: &BTreeMap<NodeId, SocketAddr>) -> bool {
+/// The nodes that tell the same state as `node`, if that is not its first state.
+pub(super) async fn equal_to(
+    system: &dyn System,
+    nodes: &BTreeMap<NodeId, SocketAddr>,
+    node: NodeId,
+) -> Vec<NodeId> {
+    let mut equal = Vec::new();
     for _ in 0..ATTEMPTS {
         let states = read(system, nodes).await;
-        let Some((_, first)) = states.first().filter(|_| states.len() == nodes.len()) else {
-            return false;
+        let Some((_, own)) = states.iter().find(|(it, state)| *it == node && state.revision > 0)
+        else {
+            break;
         };
-        if states.iter().all(|(_, it)| it.revision == first.revision && it.keys == first.keys) {
-            return first.revision > 0;
+        let same =
+            states.iter().filter(|(_, it)| it.revision == own.revision && it.keys == own.keys);
+        equal = same.map(|(node, _)| *node).collect();
+        if equal.len() == nodes.len() {
+            break;
         }
         sleep(PAUSE).await;
     }
-    false
+    equal
 }
 
 /// Describes the nodes whose state cannot be compared with any other.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use platform::NodeId;
+use report::checklist::unknown;
 use report::results::RoleSample;
 use report::words;
 use workloads::checker::{Check, Verdict};
@@ -38,32 +39,32 @@ pub(in crate::run) fn count(samples: &[RoleSample]) -> Result<usize, Conflict> {
     Ok(leaders.len())
 }
 
-/// `are_true` is the field `true-terms` of the description.
-pub(crate) fn check(samples: &[RoleSample], are_true: Option<bool>) -> Option<Check> {
-    let unknown = |summary: String, reason: &str| Check {
-        reason: Some(reason.to_owned()),
-        ..Check::new(TERMS, Verdict::Unknown, summary)
-    };
-    if are_true.is_none() {
+/// `are_true` is the field `true-terms` of the adapter file. If it is missing, only two nodes that lead one
+/// term at the same time raise the question.
+pub(crate) fn check(samples: &[RoleSample], are_true: Option<bool>) -> Check {
+    let valid = |summary: String| Check::new(TERMS, Verdict::Valid, summary);
+    if are_true != Some(true) {
         // In a system without a leader, all nodes claim to lead from the start.
-        samples.first().filter(|first| first.nodes.len() > 1 && claims(first).count() == 1)?;
-        let conflict = samples.chunks(1).find_map(|sample| count(sample).err())?;
+        let has_leader = samples.first().is_some_and(|first| claims(first).count() == 1);
+        let conflict = samples.chunks(1).find_map(|sample| count(sample).err());
         let remedy = "set `true-terms = true` in [client] if the system guarantees at most one \
                       leader per term, and `false` otherwise";
-        return Some(unknown(conflict.sentence(), remedy));
+        return match conflict.filter(|_| has_leader) {
+            Some(conflict) => unknown(TERMS, conflict.sentence(), remedy),
+            None => valid("no leader had a rival in its term at the same time".to_owned()),
+        };
     }
-    let has_leader = samples.iter().flat_map(|it| it.nodes.values()).any(|role| role.leads());
-    (are_true? && has_leader).then(|| match count(samples) {
+    match count(samples) {
         Err(conflict) => Check::new(TERMS, Verdict::Invalid, conflict.sentence()),
         Ok(0) => unknown(
-            "no leader has reported a term".to_owned(),
+            TERMS,
+            "no leader has reported a term",
             "`true-terms` (at most one leader per term) needs a `term` above 0 in the status",
         ),
         Ok(terms) => {
-            let terms = words::counted(terms as u64, "term");
-            Check::new(TERMS, Verdict::Valid, format!("no second leader was seen in {terms}"))
+            valid(format!("no second leader was seen in {}", words::counted(terms as u64, "term")))
         }
-    })
+    }
 }
 
 impl Conflict {
@@ -81,7 +82,7 @@ mod tests {
     use super::*;
 
     /// Each sample has the term in which each node leads.
-    fn verdicts(samples: &[[Option<u64>; 2]]) -> [Option<Verdict>; 3] {
+    fn verdicts(samples: &[[Option<u64>; 2]]) -> [Verdict; 2] {
         let role = |term: Option<u64>| NodeRole {
             role: if term.is_some() { "leader" } else { "follower" }.into(),
             term: term.unwrap_or(7),
@@ -91,17 +92,17 @@ mod tests {
             time: 0,
             nodes: (1..).map(NodeId).zip(terms.map(role)).collect(),
         }));
-        [Some(true), None, Some(false)].map(|it| check(&samples, it).map(|check| check.verdict))
+        [Some(true), None].map(|it| check(&samples, it).verdict)
     }
 
     #[test]
     fn two_leaders_of_one_term_fail_only_with_true_terms() {
         use Verdict::*;
         let first = [Some(7), None];
-        assert_eq!(verdicts(&[first, [Some(7), Some(8)]]), [Some(Valid), None, None]);
-        assert_eq!(verdicts(&[first, [None, Some(7)]]), [Some(Invalid), None, None]);
-        assert_eq!(verdicts(&[first, [Some(7); 2]]), [Some(Invalid), Some(Unknown), None]);
-        assert_eq!(verdicts(&[[Some(7); 2]]), [Some(Invalid), None, None]);
-        assert_eq!(verdicts(&[[Some(0), None], [Some(0); 2]]), [Some(Unknown), None, None]);
+        assert_eq!(verdicts(&[first, [Some(7), Some(8)]]), [Valid, Valid]);
+        assert_eq!(verdicts(&[first, [None, Some(7)]]), [Invalid, Valid]);
+        assert_eq!(verdicts(&[first, [Some(7); 2]]), [Invalid, Unknown]);
+        assert_eq!(verdicts(&[[Some(7); 2]]), [Invalid, Valid]);
+        assert_eq!(verdicts(&[[Some(0), None], [Some(0); 2]]), [Unknown, Valid]);
     }
 }

@@ -40,14 +40,8 @@ pub(super) fn without_idle_waits<'a>(
 /// Invalid if a command has failed. Valid needs the final check of the template. If the template has none,
 /// it needs a singleton that succeeded, or else a command or an assertion after the last heal. A program
 /// that has reported its assertions earlier counts if it still works then. The check
-/// `exercised-under-fault` covers the time before. `refused_load` is the number of the drivers'
-/// connections if all of them failed; such a run has tested nothing.
-pub(super) fn check(
-    events: &[Event],
-    faults: &[FaultRecord],
-    has_final_check: bool,
-    refused_load: Option<u64>,
-) -> Check {
+/// `exercised-under-fault` covers the time before.
+pub(super) fn check(events: &[Event], faults: &[FaultRecord], has_final_check: bool) -> Check {
     let operations = pair(events);
     let mut failures = BTreeMap::new();
     for operation in operations.iter().filter(|operation| error(operation).is_some_and(is_failure))
@@ -99,11 +93,6 @@ pub(super) fn check(
             });
             format!("the final check did not run{}", cause.unwrap_or_default())
         }
-        None if let Some(count) = refused_load => format!(
-            "the load never arrived: the test drivers tried {}, and none was accepted; check the \
-             addresses and ports that they use",
-            words::counted(count, "connection")
-        ),
         None if has_evidence => return Check::new(NAME, Verdict::Valid, summary),
         None => {
             let when = if last_heal.is_some() { " after the last heal" } else { "" };
@@ -215,9 +204,8 @@ mod tests {
             healed_time: Some(5_000 * MS),
             ..fixtures::fault("kill", FaultOutcome::Installed)
         };
-        let verdict = |has_final_check| {
-            check(&events, std::slice::from_ref(&fault), has_final_check, None).verdict
-        };
+        let verdict =
+            |has_final_check| check(&events, std::slice::from_ref(&fault), has_final_check).verdict;
         let has_checked = operations.iter().any(|(f, ..)| *f == "finally");
         assert!(
             has_checked || verdict(true) != Verdict::Valid,

@@ -1,5 +1,6 @@
 //! Checks a specification against its system and this machine, before anything starts.
 
+pub(crate) mod checklist;
 pub(crate) mod fit;
 pub(crate) mod moved;
 pub(super) mod operation_limits;

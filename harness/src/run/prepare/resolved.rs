@@ -73,6 +73,8 @@ pub(crate) struct ResolvedRun {
     pub(crate) concurrency: usize,
     /// The seed, which makes the run's choices repeatable.
     pub(crate) seed: u64,
+    /// The checks that earlier runs of the command have decided.
+    pub(crate) earlier_checks: Vec<workloads::checker::Check>,
 }
 
 impl ResolvedRun {
@@ -184,6 +186,7 @@ impl ResolvedRun {
             adapter: subject.adapter.map(|_| subject.description),
             concurrency,
             seed,
+            earlier_checks: Vec::new(),
         })
     }
 

@@ -27,9 +27,10 @@ pub(crate) enum RunFile {
     Internal,
 }
 
-const PRINTED: [&str; 26] = [
+const PRINTED: [&str; 27] = [
     "clients.log",
     commands::FILE,
+    report::checklist::CONTROL_FILE,
     "costs.json",
     "facts.json",
     "failures.json",

@@ -29,7 +29,7 @@ pub(crate) async fn run(options: ResolvedRun) -> Result<Tally, RunError> {
     Ok(if recorded.is_some() { Tally::done() } else { Tally::planned(1) })
 }
 
-pub(crate) fn platform_inside(options: &ResolvedRun) -> ChosenPlatform {
+fn platform_inside(options: &ResolvedRun) -> ChosenPlatform {
     if options.description().translation().is_some() {
         // Otherwise the harness outside removes it.
         let _ = std::fs::remove_file(format!("{}/{}", sealed::RUN, super::outside::TRANSLATION));

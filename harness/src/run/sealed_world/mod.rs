@@ -26,7 +26,7 @@ pub(crate) mod search_path;
 pub(crate) mod spin;
 mod summary;
 
-pub(crate) use inside::{is_inside, platform_inside, run as run_inside};
+pub(crate) use inside::{is_inside, run as run_inside};
 pub(crate) use observation::{Observation, observed};
-pub(crate) use outside::{WORLD, is_harness_inside, on_machine, run, run_command, spec_inside};
+pub(crate) use outside::{WORLD, is_harness_inside, on_machine, run};
 pub(crate) use refusals::{check, check_run};

@@ -1,26 +1,23 @@
-//! `--near`: keeps a test alive after a repair has removed the event at which its fault began.
+//! `--near`: if the event of a fault never comes, tries the fault at another event near its old time. That
+//! may still find the bug. It cannot show that the bug is gone, so such a run is unknown at best.
 
 use std::time::Duration;
 
 use record::FaultRecord;
+use report::checklist::{self, EVENTS};
 use report::words;
 use sealed::events::Kind;
 use sealed::triggers::Trigger;
+use workloads::checker::{Check, Verdict};
 
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::spec::{Ending, RunSpec};
 use crate::scenario::{self, Step, triggered_at};
 use crate::usage::{BadUsage, duration};
 
+const MISSED: &str = "the fault may have missed the bug; name an event that the system has now";
 /// A replaced step waits from so long before the time at which it once began.
 const LEAD: Duration = Duration::from_millis(20);
-
-/// A run in which other events replace those that never came.
-pub(super) struct Nearby {
-    pub(super) run: ResolvedRun,
-    /// One sentence for each replaced event.
-    pub(super) sentences: Vec<String>,
-}
 
 /// A step, with its time of `--near` if it waits for an event.
 struct Placed {
@@ -52,8 +49,23 @@ pub(crate) fn check(run: &ResolvedRun) -> Result<(), BadUsage> {
     )))
 }
 
+/// The check `events` of a run that had these faults: whether the event of each step came.
+pub(super) fn check_events(run: &ResolvedRun, faults: &[FaultRecord]) -> Check {
+    let steps = scenario::steps(&run.plan);
+    let never_came = |position: &usize| {
+        steps[*position].is_at_event() && triggered_at(&steps, *position, faults).is_none()
+    };
+    match (0..steps.len()).find(never_came) {
+        None => Check::new(EVENTS, Verdict::Valid, "the event of each step came".to_owned()),
+        Some(position) => {
+            let summary = format!("the event of `{}` never came", steps[position]);
+            checklist::unknown(EVENTS, summary, MISSED)
+        }
+    }
+}
+
 /// The run to make instead of one that had these faults; none if no event can be replaced.
-pub(super) fn replacement(run: &ResolvedRun, faults: &[FaultRecord]) -> Option<Nearby> {
+pub(super) fn replacement(run: &ResolvedRun, faults: &[FaultRecord]) -> Option<ResolvedRun> {
     let mut times = times(run.spec.near.as_deref()?).ok()?.into_iter();
     let steps = scenario::steps(&run.plan);
     let mut sentences = Vec::new();
@@ -78,7 +90,9 @@ pub(super) fn replacement(run: &ResolvedRun, faults: &[FaultRecord]) -> Option<N
         ..run.spec.clone().faults("none").seed(run.seed)
     };
     spec.scenario = None;
-    Some(Nearby { run: ResolvedRun::resolve(spec).ok()?, sentences })
+    let mut earlier_checks = run.earlier_checks.clone();
+    earlier_checks.push(checklist::unknown(EVENTS, sentences.join("; "), MISSED));
+    Some(ResolvedRun { earlier_checks, ..ResolvedRun::resolve(spec).ok()? })
 }
 
 /// The step at the next sync of its node in place of a file operation, and else at the next answer of

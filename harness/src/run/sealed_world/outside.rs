@@ -14,6 +14,7 @@ use nemesis::aim::exposures;
 use nemesis::faults::{kind_of, strike};
 use platform::machine::OwnFolders;
 use platform::{NodeCommand, output, own_process};
+use report::checklist::{EVENTS, PROGRESS};
 use report::exit_code::{self, Exit};
 use report::files;
 use report::results::{ABOUT_WORLD, RunInfo};
@@ -24,6 +25,7 @@ use sealed::{
 };
 use systems::Adapter;
 use systems::service::Service;
+use workloads::checker::{Check, Verdict};
 
 use super::platform::NOTES;
 use super::repetition::WorldFile;
@@ -57,22 +59,27 @@ const OUTPUT_LINES: usize = 12;
 pub(crate) fn run(options: &ResolvedRun) -> anyhow::Result<Option<Finished>> {
     resources::limits::raise(resources::limits::FILES)?;
     let mut options = options.clone();
-    let mut replacements = Vec::new();
     loop {
-        let Some(Made { run_folder, info, mut recorded, data }) = make(&options, &replacements)?
-        else {
+        let Some(Made { run_folder, info, mut recorded, data }) = make(&options)? else {
             return Ok(None);
         };
         let runtime =
             tokio::runtime::Runtime::new().context("cannot start the threads of the checkers")?;
         let folder = run_folder.path();
         let nearby = near::replacement(&options, &recorded.faults);
+        if info.checklist.has(EVENTS) && info.checklist.earlier.iter().all(|it| it.name != EVENTS) {
+            recorded.node_checks.push(near::check_events(&options, &recorded.faults));
+        }
+        if recorded.node_checks.iter().all(|check| check.name != PROGRESS) {
+            let summary = "no node burnt CPU time without making progress".to_owned();
+            recorded.node_checks.push(Check::new(PROGRESS, Verdict::Valid, summary));
+        }
+        files::write_json(&folder.join(recorded_run::NODE_CHECKS), &recorded.node_checks)?;
         let judged = runtime.block_on(run::judge(&options, &info, &mut recorded, &folder));
         let has_failed = matches!(judged.results.exit(), Exit::Invalid | Exit::NotRecovered);
         if let Some(nearby) = nearby.filter(|_| !has_failed && !judged.results.facts.interrupted) {
             fs::remove_dir_all(&folder)?;
-            replacements.extend(nearby.sentences);
-            options = nearby.run;
+            options = nearby;
             continue;
         }
         if has_failed && let Err(error) = data.keep() {
@@ -98,10 +105,9 @@ struct Made {
     data: NodeData,
 }
 
-/// Runs the world. `remarks` are further sentences for its summary. None if it was stopped before its
-/// nodes served.
-fn make(options: &ResolvedRun, remarks: &[String]) -> anyhow::Result<Option<Made>> {
-    let Some(Traced { run_folder, info, data }) = trace(options, remarks, None)? else {
+/// Runs the world. None if it was stopped before its nodes served.
+fn make(options: &ResolvedRun) -> anyhow::Result<Option<Made>> {
+    let Some(Traced { run_folder, info, data }) = trace(options)? else {
         return Ok(None);
     };
     let folder = run_folder.path();
@@ -118,20 +124,6 @@ fn make(options: &ResolvedRun, remarks: &[String]) -> anyhow::Result<Option<Made
     Ok(Some(Made { run_folder, info, recorded, data }))
 }
 
-/// Runs another command of the harness in the world of this run. There the command gets the run from
-/// [`spec_inside`]. Returns the folder that was [`sealed::RUN`]; none if the command was stopped.
-pub(crate) fn run_command(
-    options: &ResolvedRun,
-    command: &[&str],
-) -> anyhow::Result<Option<PathBuf>> {
-    Ok(trace(options, &[], Some(command))?.map(|traced| traced.run_folder.path()))
-}
-
-/// The run of the world in which this process is.
-pub(crate) fn spec_inside() -> Result<run::RunSpec, crate::usage::BadUsage> {
-    Ok(run::RunSpec::from_scenario(Path::new(sealed::RUN).join(INSIDE))?.out(sealed::TEMPORARY))
-}
-
 /// A world that has ended.
 struct Traced {
     run_folder: RunFolder,
@@ -139,11 +131,7 @@ struct Traced {
     data: NodeData,
 }
 
-fn trace(
-    options: &ResolvedRun,
-    remarks: &[String],
-    command: Option<&[&str]>,
-) -> anyhow::Result<Option<Traced>> {
+fn trace(options: &ResolvedRun) -> anyhow::Result<Option<Traced>> {
     let folders = options.spec.search_path.clone().unwrap_or_else(|| {
         let path = std::env::var_os("PATH").unwrap_or_default();
         search_path::needed(&options.description().program_names(), &path)
@@ -164,10 +152,7 @@ fn trace(
     ProgressPrinter::new(options.is_silent(), options.spec.time_limit).header(&info);
     let folder = run_folder.path();
 
-    let mut world = world_options(options, &folder, &places, &folders)?;
-    if let Some(command) = command {
-        world.arguments.splice(1.., command.iter().map(OsString::from));
-    }
+    let world = world_options(options, &folder, &places, &folders)?;
     let setup = setup(options, fixed.clone())?;
     let mut inside = Scenario::read(&folder.join("scenario.toml"))?;
     if !options.spec.episodes && !inside.steps.iter().any(Step::is_dependent) {
@@ -176,6 +161,7 @@ fn trace(
     // Limits are judged outside, so the same run can be held against other limits.
     inside.options.unset(LIMIT);
     inside.options.unset("warm-up");
+    inside.options.unset("waive");
     places::move_inside(&places, &mut inside.options);
     inside.write(&folder.join(INSIDE))?;
     if let Some(translation) = options.description().translation() {
@@ -197,7 +183,7 @@ fn trace(
         }
         error => error.into(),
     })?;
-    info.host[ABOUT_WORLD] = [&summary::sentences(&outcome), remarks].concat().into();
+    info.host[ABOUT_WORLD] = summary::sentences(&outcome).into();
     files::write_run(&folder, &info)?;
     let lines = outcome.resources.iter().map(|sample| Ok(serde_json::to_string(sample)? + "\n"));
     fs::write(folder.join(resources::FILE), lines.collect::<serde_json::Result<String>>()?)?;

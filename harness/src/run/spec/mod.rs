@@ -64,6 +64,15 @@ pub enum FinalReads {
     EachLeader,
 }
 
+/// The way in which a negative control breaks its cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Breakage {
+    /// All nodes are killed.
+    Outage,
+    /// All nodes are killed, and start again without their data.
+    Loss,
+}
+
 /// Whether clients have spares.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum SpareClients {
@@ -140,6 +149,13 @@ pub struct RunSpec {
     /// Only measure the rate that the system serves, on keys that no other run uses
     #[arg(long, hide = true)]
     pub(crate) rate_probe: bool,
+
+    /// End as a negative control: break the cluster, and expect the test to notice
+    #[arg(long, hide = true, value_enum)]
+    pub(crate) control: Option<Breakage>,
+    /// Checks that may stay unknown, separated by commas, such as cluster; the result names them
+    #[arg(long, value_name = "NAMES", value_parser = super::prepare::checklist::parse_waivers)]
+    pub waive: Option<String>,
 
     /// Whether neither the command line nor a file that it names gives the rate.
     #[arg(skip)]
@@ -294,6 +310,23 @@ impl RunSpec {
     pub fn step(mut self, step: Step) -> RunSpec {
         self.steps.push(step);
         self
+    }
+
+    /// Copies the options with these `names` from `other`.
+    pub(crate) fn with_options_from(
+        mut self,
+        other: &RunSpec,
+        names: &[&str],
+    ) -> Result<RunSpec, BadUsage> {
+        for (name, value) in names.iter().filter_map(|name| Some((name, other.text(name)?))) {
+            self.set_from_text(name, &value)?;
+        }
+        Ok(self)
+    }
+
+    /// The names in `--waive`.
+    pub(crate) fn waivers(&self) -> impl Iterator<Item = &str> {
+        self.waive.iter().flat_map(|names| names.split(','))
     }
 
     /// The names in `--with-operations`.

@@ -13,7 +13,7 @@ use systems::setup::SetupSpec;
 use systems::{FsyncMode, ReadMode, StorageMode};
 
 use super::value::OptionValue;
-use super::{Ending, FinalReads, FirstStart, RunSpec, SpareClients, World};
+use super::{Breakage, Ending, FinalReads, FirstStart, RunSpec, SpareClients, World};
 use crate::run::sealed_world::Observation;
 use crate::scenario::Step;
 
@@ -105,6 +105,7 @@ options! {
     "property" property: pub fn property(&str) as String;
     "judge-as" judge_as: pub fn judge_as(ReadMode);
     "recovery-limit" recovery_limit: pub fn recovery_limit(Duration);
+    "waive" waive: pub fn waive(&str) as String;
     "limit" limits: pub fn limits(Vec<Limit>);
     "warm-up" warm_up: pub fn warm_up(Duration);
     "settle" settle: pub fn settle(Duration);
@@ -133,6 +134,7 @@ options! {
     "stop-at" stop_at: pub(crate) fn stop_at(Duration);
     "stop-at-crash" stop_at_crash: pub(crate) fn stop_at_crash(bool);
     "rate-probe" rate_probe: pub(crate) fn rate_probe(bool);
+    "control" control: pub(crate) fn control(Breakage);
     "election-limit" election_limit: pub(crate) fn election_limit(Duration);
     "role-interval" role_interval: pub(crate) fn role_interval(Duration);
     "full-log" full_log: pub(crate) fn full_log(bool);

@@ -14,7 +14,7 @@ use serde_json::Value;
 use systems::setup::SetupSpec;
 use systems::{FsyncMode, ReadMode, StorageMode};
 
-use super::{Ending, FinalReads, FirstStart, SpareClients, World};
+use super::{Breakage, Ending, FinalReads, FirstStart, SpareClients, World};
 use crate::run::sealed_world::Observation;
 use crate::scenario::Step;
 
@@ -116,7 +116,7 @@ macro_rules! named {
 }
 
 named!(World, Ending, FinalReads, FirstStart, Program, PlatformChoice, FabricChoice);
-named!(ReadMode, StorageMode, FsyncMode, SpareClients);
+named!(ReadMode, StorageMode, FsyncMode, Breakage, SpareClients);
 
 /// Structs that stand as JSON on the command line.
 macro_rules! serialised {

@@ -1,53 +1,52 @@
 //! The subcommand `doctor`: tests the machine, or each part of the description of a system.
 //!
 //! ```text
-//! file, version ──> for each workload a new cluster: trial (start) ──> operations
+//! file, version ──> for each workload a new cluster: trial (start) ──> a short run
 //!                                     on the last one: nodes, operators
-//!                   for each workload that works another one: controls
+//!                   for each workload that works another one: its negative control
 //! ```
 //!
 //! Workloads do not share a cluster, because they use the same keys for different objects. A part
 //! that fails ends the attempts at the parts that depend on it.
 
 mod checklist;
-mod controls;
 mod machine;
 mod nodes;
 mod operations;
 mod operators;
-mod sealed_controls;
 mod search_hints;
-mod session;
-mod stray_files;
-mod templates;
 mod trial;
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::Context;
 use clap::{ArgGroup, Args};
 use platform::{PlatformChoice, output};
+use report::checklist::{self as checks, AGREEMENT, CLUSTER, TERMS};
 use report::exit_code::{Exit, Tally};
-use report::{files, words};
+use report::words;
 use systems::{Adapter, Settings, Unsupported};
 use workloads::checker::Verdict;
 
 use self::checklist::{Checklist, Failure, Halted};
-use self::trial::Trial;
-use crate::executor::controls::{Control, Observed, RESULTS, SPECS};
+use self::trial::{Trial, Tried};
+use crate::executor::controls;
+use crate::run::phases::control::Observed;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::prepare::subject::{DEFAULT_SYSTEM, Subject};
 use crate::run::process::start;
 use crate::run::process::stop::Stop;
 use crate::run::records::run_folder::RunFolder;
-use crate::run::{RunSpec, sealed_world};
+use crate::run::{ChosenPlatform, RunSpec};
 use crate::usage::BadUsage;
 
 /// Name of the folder in the results directory.
 const GROUP: &str = "doctor";
-/// Name of the folder with the clusters that were broken on purpose.
-const CONTROLS: &str = "controls";
+/// Operations in a second, and the length of the load in the first attempt at a workload.
+const RATE: f64 = 60.0;
+const LOAD: Duration = Duration::from_secs(1);
 
 /// Options of `doctor`.
 #[derive(Debug, Args)]
@@ -77,9 +76,6 @@ pub(crate) struct DoctorArgs {
     /// Folder for the logs, which are kept if a part fails
     #[arg(long, default_value = "results", value_name = "FOLDER", requires = "subject")]
     out: PathBuf,
-    /// Run only the negative controls that a search has put into this folder
-    #[arg(long, hide = true, value_name = "FOLDER", conflicts_with = "subject")]
-    controls_in: Option<PathBuf>,
 }
 
 impl DoctorArgs {
@@ -103,15 +99,18 @@ impl DoctorArgs {
         spec.programs.clone_from(&self.programs);
         spec.without_operations =
             description.hunt().options.get("without-operations").map(|names| names.join(","));
-        ResolvedRun::resolve(spec)
+        if description.has_own_load() {
+            // This control begins by running each test command once.
+            let workload = ResolvedRun::resolve(spec.clone())?.first().workload;
+            return ResolvedRun::resolve(controls::of_workload(workload, &spec, true)?);
+        }
+        // With `hold`, the check `cluster` restarts the nodes that it has killed.
+        ResolvedRun::resolve(spec.rate(RATE).duration(LOAD).hold(true))
     }
 }
 
 /// A part that fails counts as a violation. Must be called while the process has one thread.
 pub(crate) fn run(args: &DoctorArgs) -> anyhow::Result<Tally> {
-    if let Some(folder) = &args.controls_in {
-        return controls_of_search(folder);
-    }
     if args.adapter.is_none() && args.system.is_none() {
         output::result(&machine::table()?);
         return Ok(Tally::done());
@@ -159,30 +158,6 @@ pub(crate) fn run(args: &DoctorArgs) -> anyhow::Result<Tally> {
         None => {}
     }
     Ok(verdict.into())
-}
-
-/// Writes the results after each workload, because the search may kill this process.
-fn controls_of_search(folder: &Path) -> anyhow::Result<Tally> {
-    if sealed_world::is_inside() {
-        return sealed_controls::inside();
-    }
-    let specs: Vec<RunSpec> = serde_json::from_slice(&std::fs::read(folder.join(SPECS))?)?;
-    let runs = specs.into_iter().map(ResolvedRun::resolve_own).collect::<Result<Vec<_>, _>>()?;
-    if runs.iter().all(|run| run.spec.is_sealed()) {
-        return sealed_controls::outside(runs, folder);
-    }
-    let chosen = start::enter_platform(runs.first().context("no workload is given")?)?;
-    start::log_to_stderr();
-    let runtime = start::runtime()?;
-    let _entered = runtime.enter();
-    let stop = Stop::listen()?;
-    let mut made = Vec::new();
-    for options in runs.into_iter().take_while(|_| !stop.requested()) {
-        made.push(controls::make(options, &chosen, folder, &stop)?);
-        files::write_json(&folder.join(RESULTS), &made)?;
-    }
-    let has_failed = stop.requested() || made.iter().any(Control::has_failed);
-    Ok(if has_failed { Verdict::Unknown } else { Verdict::Valid }.into())
 }
 
 fn check_version(
@@ -234,84 +209,171 @@ fn try_clusters(
     let stop = Stop::listen()?;
     checklist.end_on(stop.clone());
     checklist.capture_stderr(&folder.join("stderr.log"))?;
-    let mut findings = Vec::new();
-    let mut errors = Vec::new();
-    let mut agreements = Vec::new();
+    let mut trials = Trials { checklist, chosen, folder, stop, seen: Seen::default() };
     let last = runs.len() - 1;
     let mut tried = Ok(());
-    let mut working = Vec::new();
-    let mut passed_commands = BTreeSet::new();
-    let mut has_checked_cluster = false;
     for (index, options) in runs.into_iter().enumerate() {
-        let trial = Trial::new(options, &chosen, &folder, stop.clone())?;
-        checklist.watch(Some(trial.cluster.clone()));
-        tried = trial.start(checklist, index == 0).and_then(|()| {
-            let mut events = Vec::new();
-            let part = format!("workload {}", trial.options.first().workload.name);
-            let works = trial.without_faults(|| match description.has_own_load() {
-                true => templates::check(checklist, &trial, &mut passed_commands),
-                false => {
-                    let mut session = session::Session::new(&trial);
-                    let works = checklist.check(&part, || operations::check(&trial, &mut session));
-                    if works.is_ok() && !has_checked_cluster {
-                        events = session.into_events();
-                    }
-                    works
-                }
-            });
-            if works.is_err() && trial.cluster.has_crashed_node() {
-                return works;
-            }
-            if works.is_ok()
-                && !has_checked_cluster
-                && let Some(outcome) = nodes::check_cluster(&trial, &events)
-            {
-                has_checked_cluster = true;
-                checklist.check("cluster", || outcome)?;
-            }
-            if works.is_ok() && trial.options.seed == 1 {
-                working.push(trial.options.clone());
-            }
-            if index == last { try_running_cluster(checklist, &trial) } else { Ok(()) }
-        });
-        checklist.watch(None);
-        errors.extend(trial.logged_errors());
-        agreements.extend(trial.check_agreement());
-        findings.extend(trial.finish());
-        if tried.is_err() || checklist.is_stopped() {
+        tried = trials.try_workload(options, index == 0, index == last)?;
+        if tried.is_err() || trials.checklist.is_stopped() {
             break;
         }
     }
     // After a failure, the logs would only repeat it.
     if tried.is_ok() && description.external.is_none() {
-        let _ = checklist.check("logs", || check_logs(&findings, &errors));
-        nodes::list_agreement_rules(checklist, agreements);
+        trials.try_controls()?;
+        let Seen { findings, errors, agreements, .. } = std::mem::take(&mut trials.seen);
+        let _ = trials.checklist.check("logs", || check_logs(&findings, &errors));
+        nodes::list_agreement_rules(trials.checklist, agreements);
+    } else if tried.is_ok() {
+        trials.checklist.untried("controls", "need nodes that the harness can kill");
+    }
+    trials.checklist.release_stderr();
+    Ok(trials.folder)
+}
 
-        for options in working.into_iter().take_while(|_| !stop.requested()) {
-            let control = controls::make(options, &chosen, &folder.join(CONTROLS), &stop)?;
-            let part = format!("control {}", control.workload);
-            if control.observed == Observed::Missing {
-                let hint = control.hint().unwrap_or_default();
-                checklist.absent(
-                    &part,
-                    &format!("suites and searches need this negative control to pass; {hint}"),
-                );
-            } else {
-                // No other part depends on a control.
-                let _ = checklist.check(&part, || judge(&control));
+/// The clusters of one `doctor` command.
+struct Trials<'a> {
+    checklist: &'a mut Checklist,
+    chosen: ChosenPlatform,
+    folder: PathBuf,
+    stop: Stop,
+    seen: Seen,
+}
+
+/// The results of the clusters so far.
+#[derive(Default)]
+struct Seen {
+    /// The crashes and fatal lines.
+    findings: Vec<String>,
+    errors: Vec<String>,
+    agreements: Vec<workloads::checker::Check>,
+    /// The workloads that work, each with the result of its control if that was the same run.
+    working: Vec<(ResolvedRun, Option<Observed>)>,
+    /// The parts that are listed once, although several clusters try them.
+    listed: BTreeSet<String>,
+}
+
+impl Trials<'_> {
+    fn try_workload(
+        &mut self,
+        options: ResolvedRun,
+        is_first: bool,
+        is_last: bool,
+    ) -> anyhow::Result<Result<(), Halted>> {
+        let mut trial = Trial::new(options.clone(), &self.chosen, &self.folder, self.stop.clone())?;
+        self.checklist.watch(Some(trial.cluster.clone()));
+        let mut result = trial.start(self.checklist, is_first);
+        if result.is_ok() {
+            let mut tried = trial.run(&self.chosen)?;
+            // The system may be slow, or have refused writes until its first election.
+            if options.spec.control.is_none() && tried.needs_longer_load() && !self.stop.requested()
+            {
+                self.seen.findings.extend(trial.finish());
+                let load = Duration::from_nanos(tried.results.facts.end) + LOAD * 4;
+                let longer = ResolvedRun::resolve(options.spec.clone().duration(load))?;
+                trial = Trial::new(longer, &self.chosen, &self.folder, self.stop.clone())?;
+                self.checklist.watch(Some(trial.cluster.clone()));
+                result = trial.start(self.checklist, false);
+                tried = if result.is_ok() { trial.run(&self.chosen)? } else { tried };
+            }
+            result = result.and_then(|()| self.list_run(&trial, &tried));
+        }
+        if result.is_ok() && is_last {
+            result = match trial.options.spec.control {
+                None => try_running_cluster(self.checklist, &trial),
+                Some(_) => {
+                    // The control has broken this cluster.
+                    self.seen.findings.extend(trial.finish());
+                    trial = Trial::new(options, &self.chosen, &self.folder, self.stop.clone())?;
+                    self.checklist.watch(Some(trial.cluster.clone()));
+                    let started = trial.start(self.checklist, false);
+                    started.and_then(|()| try_running_cluster(self.checklist, &trial))
+                }
+            };
+        }
+        self.checklist.watch(None);
+        self.seen.errors.extend(trial.logged_errors());
+        self.seen.findings.extend(trial.finish());
+        Ok(result)
+    }
+
+    fn list_run(&mut self, trial: &Trial, tried: &Tried) -> Result<(), Halted> {
+        let Trials { checklist, seen, .. } = self;
+        let name = trial.options.first().workload.name;
+        let works = match trial.description.has_own_load() {
+            true => operations::list_commands(checklist, trial, tried, &mut seen.listed),
+            false => checklist
+                .check(&format!("workload {name}"), || operations::check_workload(trial, tried)),
+        };
+        if works.is_err() {
+            return if trial.cluster.has_crashed_node() { works } else { Ok(()) };
+        }
+        for check in &tried.results.checks {
+            let part = match checks::kind(&check.name) {
+                CLUSTER => CLUSTER,
+                TERMS if trial.description.has_true_terms() == Some(true) => "client.true-terms",
+                AGREEMENT => {
+                    seen.agreements.push(check.clone());
+                    continue;
+                }
+                _ => continue,
+            };
+            if seen.listed.insert(part.to_owned()) || check.verdict != Verdict::Valid {
+                checklist.check(part, || nodes::list_check(trial, check))?;
             }
         }
-    } else if tried.is_ok() {
-        checklist.untried("controls", "need nodes that the harness can kill");
+        for check in tried.results.waived.iter().filter(|it| seen.listed.insert(it.name.clone())) {
+            checklist.untried(&check.name, check.reason.as_deref().unwrap_or_default());
+        }
+        if trial.options.seed == 1 {
+            seen.working.push((trial.options.clone(), Observed::of_run(&trial.folder.path())));
+        }
+        // The check `cluster` may have killed and restarted nodes.
+        if trial.options.spec.control.is_none() {
+            trial.await_all().map_err(|failure| checklist.fail("node.restart", failure))?;
+        }
+        Ok(())
     }
-    checklist.release_stderr();
-    Ok(folder)
+
+    /// Lists the negative control of each workload that works. No other part depends on a control.
+    fn try_controls(&mut self) -> anyhow::Result<()> {
+        for (options, observed) in std::mem::take(&mut self.seen.working) {
+            let workload = options.first().workload;
+            let spec = controls::of_workload(workload, &options.spec, true)?.out(&options.spec.out);
+            let observed = match observed {
+                Some(observed) if !observed.has_failed() => observed,
+                _ if self.stop.requested() => break,
+                _ => controls::with_attempts(&spec, |spec| self.make_control(spec))?,
+            };
+            let part = format!("control {}", workload.name);
+            if observed == Observed::Missing {
+                let hint = observed.hint().unwrap_or_default();
+                let benefit = format!("suites and searches need this control to pass; {hint}");
+                self.checklist.absent(&part, &benefit);
+            } else {
+                let _ = self.checklist.check(&part, || judge(&observed));
+            }
+        }
+        Ok(())
+    }
+
+    /// Also returns whether the run has failed, so that another attempt is pointless.
+    fn make_control(&mut self, spec: RunSpec) -> anyhow::Result<(Observed, bool)> {
+        let options = ResolvedRun::resolve(spec)?;
+        let trial = Trial::new(options, &self.chosen, &self.folder, self.stop.clone())?;
+        let summary = match trial.start_silently() {
+            Ok(()) => trial.run(&self.chosen)?.results.summary,
+            Err(reason) => reason,
+        };
+        let observed = Observed::of_run(&trial.folder.path());
+        let findings = trial.finish();
+        let is_last = observed.is_none() || !findings.is_empty() || self.stop.requested();
+        self.seen.findings.extend(findings);
+        Ok((observed.unwrap_or(Observed::NotMade { reason: summary }), is_last))
+    }
 }
 
 fn try_running_cluster(checklist: &mut Checklist, trial: &Trial) -> Result<(), Halted> {
-    if trial.description.has_true_terms() == Some(true) {
-        checklist.check("client.true-terms", || nodes::check_terms(trial))?;
-    }
     if !trial.is_external() || trial.description.has_digest() {
         nodes::check_digest(checklist, trial);
     }
@@ -324,11 +386,18 @@ fn try_running_cluster(checklist: &mut Checklist, trial: &Trial) -> Result<(), H
     if trial.is_external() { Ok(()) } else { operators::check(checklist, trial) }
 }
 
-fn judge(control: &Control) -> Result<String, Failure> {
-    let sentence = control.sentence();
-    match control.hint() {
+fn judge(observed: &Observed) -> Result<String, Failure> {
+    let sentence = observed.sentence();
+    if let Observed::OfTemplate { idle, .. } = observed
+        && let Some((check, _)) = idle.iter().find(|(name, _)| systems::own_load::is_check(name))
+        && idle[check].is_empty()
+    {
+        let failure = Failure::new(format!("{check} never contacts a server; {sentence}"));
+        return Err(failure.hint("a check must fail if it cannot reach the system"));
+    }
+    match observed.hint() {
         Some(hint) => Err(Failure::new(sentence).hint(hint)),
-        None if control.has_failed() => Err(Failure::new(sentence)),
+        None if observed.has_failed() => Err(Failure::new(sentence)),
         None => Ok(sentence),
     }
 }

@@ -7,13 +7,10 @@ use platform::{NodeId, ProcessState};
 use systems::service::Exposure;
 use systems::short_command;
 use workloads::checker::{Check, Verdict};
-use workloads::history::Event;
 
 use super::checklist::{Checklist, Failure, Halted, TAIL_LINES};
 use super::trial::Trial;
-use crate::run::phases::terms;
-use crate::run::phases::{one_cluster, replicas};
-use crate::run::watchers::role_watch;
+use crate::run::phases::replicas;
 
 /// Time for a node to end after SIGTERM, as in the fault `restart`.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(8);
@@ -27,9 +24,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) fn check_digest(checklist: &mut Checklist, trial: &Trial) {
     let addresses = trial.cluster.addresses();
-    let tells_state =
-        || trial.block_on(trial.system.replica(addresses[&trial.first_served()])).is_some();
-    if !trial.description.has_digest() && !tells_state() {
+    if !trial.description.tells_states() {
         return checklist.optional("replica.digest");
     }
     if addresses.len() == 1 {
@@ -56,9 +51,7 @@ fn compare_replicas(trial: &Trial) -> Result<String, Failure> {
         };
         told.extend(state.digest().map(|digest| format!("{node}: {} {digest}", state.revision)));
     }
-    let check = trial
-        .block_on(replicas::check(trial.system.as_ref(), &addresses))
-        .ok_or_else(|| Failure::new("no node reports its position and digest"))?;
+    let check = trial.block_on(replicas::check(trial.system.as_ref(), &addresses));
     let hint = match check.verdict {
         Verdict::Valid => return Ok(check.summary),
         Verdict::Invalid if told.is_empty() => {
@@ -97,20 +90,14 @@ pub(super) fn check_running_version(checklist: &mut Checklist, trial: &Trial) {
     }
 }
 
-/// Fails unless the nodes share the data of these operations. None if the system needs no such check.
-pub(super) fn check_cluster(trial: &Trial, events: &[Event]) -> Option<Result<String, Failure>> {
-    let Trial { system, cluster, options, stop, .. } = trial;
-    let check = one_cluster::check(system.as_ref(), cluster, options, events, stop, true);
-    let check = trial.block_on(check)?;
-    Some(match check.reason {
-        // The check may have killed and restarted the leader.
-        None => trial.await_all().map(|()| check.summary),
-        Some(reason) => {
-            let last = trial.cluster.served().last().copied().unwrap_or(NodeId(1));
-            let reason = format!("{}:\n{}", check.summary, reason.replace("; if ", "\nhint: if "));
-            Err(trial.with_log(Failure::new(reason), last))
-        }
-    })
+/// Turns a check of a run into the result of a part.
+pub(super) fn list_check(trial: &Trial, check: &Check) -> Result<String, Failure> {
+    if check.verdict == Verdict::Valid {
+        return Ok(check.summary.clone());
+    }
+    let last = trial.cluster.served().last().copied().unwrap_or(NodeId(1));
+    let reason = check.reason.as_deref().unwrap_or_default().replace("; if ", "\nhint: if ");
+    Err(trial.with_log(Failure::new(format!("{}:\n{reason}", check.summary)), last))
 }
 
 /// Kills the leader, and starts it again.
@@ -224,18 +211,5 @@ pub(super) fn list_agreement_rules(checklist: &mut Checklist, mut checks: Vec<Ch
                  `(?<key_shard>...)`, or the pattern lacks a group `value`",
                 )),
             });
-    }
-}
-
-/// Judges the present roles as a run does.
-pub(super) fn check_terms(trial: &Trial) -> Result<String, Failure> {
-    let judge = || {
-        let sample = role_watch::sample(0, trial.block_on(trial.cluster.statuses()));
-        terms::check(&[sample], Some(true)).ok_or("no node leads")
-    };
-    match trial.retry(trial.system.start_limit(), judge).map_err(Failure::new)? {
-        check if check.verdict == Verdict::Valid => Ok(check.summary),
-        check => Err(Failure::new(check.summary)
-            .hint("the status of a leader needs a `term` above 0 that no other leader has")),
     }
 }

@@ -5,10 +5,11 @@ use std::time::Duration;
 use nemesis::NodeControl;
 use platform::NodeId;
 use systems::{AdminAction, MemberChange, MemberRole, Members, Operator};
+use workloads::generator::GeneratorOptions;
 
 use super::checklist::{Checklist, Failure, Halted};
-use super::session::Session;
 use super::trial::Trial;
+use crate::run::prepare::resolved::ResolvedRun;
 
 /// Time in which a command must have had its effect. It is repeated until then.
 const EFFECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -76,13 +77,30 @@ fn members(trial: &Trial) -> Result<Members, String> {
     trial.control.members(GROUP).map_err(|error| error.to_string())
 }
 
+/// Sends a few operations of the workload to `node`, and ignores their results.
+async fn add_writes(trial: &Trial, node: NodeId) {
+    const OPERATIONS: usize = 20;
+    let ResolvedRun { concurrency, seed, spec, .. } = &trial.options;
+    let options = GeneratorOptions { concurrency: *concurrency, keys: 1, seed: *seed };
+    let mut generator = trial.description.generator(trial.options.first().workload, &options);
+    let mut client = trial.client(node);
+    let send = async {
+        for _ in 0..OPERATIONS {
+            client.open().await?;
+            client.invoke(&generator.next(0), spec.operation_timeout).await;
+        }
+        Ok::<(), String>(())
+    };
+    let _ = tokio::time::timeout(EFFECT_TIMEOUT, send).await;
+}
+
 fn snapshot(trial: &Trial) -> Result<String, Failure> {
     let node = leader(trial)?;
     let taken = trial.retry(EFFECT_TIMEOUT, || {
         // A system may refuse a snapshot until there are new writes, which a run always has.
         give(trial, AdminAction::Snapshot { node }).inspect_err(|_| {
             if !trial.description.has_own_load() {
-                Session::new(trial).operate();
+                trial.block_on(add_writes(trial, node));
             }
         })
     });

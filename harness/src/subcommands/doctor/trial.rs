@@ -1,8 +1,6 @@
 //! A small cluster for one workload, and the search for the part that keeps it from serving.
 
-use std::collections::BTreeMap;
 use std::net::TcpStream;
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,22 +9,26 @@ use nemesis::fault::ClusterShape;
 use nemesis::pausable::PausableClients;
 use nemesis::record::FaultRecord;
 use nemesis::{Action, Injector, NodeControl};
-use platform::{NodeId, Platform, ProcessState};
+use platform::{NodeId, Platform, ProcessState, output};
 use report::log_level::{LogLevel, log_level};
 use report::log_text::log_text;
+use report::results::{Results, RunInfo};
 use report::{log_lines, words};
 use systems::service::Exposure;
 use systems::{Adapter, Client, ClientFailure, System};
 use tokio::runtime::Handle;
+use tokio::time::timeout;
+use workloads::checker::Verdict;
+use workloads::history::Event;
 
 use super::checklist::{Checklist, Failure, Halted, TAIL_LINES};
-use super::session;
+use super::operations;
 use crate::run::logs::crashes::final_lines;
-use crate::run::nodes::cluster::Timeline;
 use crate::run::nodes::cluster::{Cluster, ClusterControl, ClusterError, FOREGROUND_HINT, WAITING};
 use crate::scenario;
 
 use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::process::progress::ProgressPrinter;
 use crate::run::process::stop::Stop;
 use crate::run::records::run_folder::RunFolder;
 use crate::run::{self, ChosenPlatform};
@@ -34,6 +36,8 @@ use crate::run::{self, ChosenPlatform};
 /// Time after which a slow start is reported.
 const SLOW_START: Duration = Duration::from_secs(10);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// Time for a client to open.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// Most characters of a logged error.
 const ERROR_MAX: usize = 160;
@@ -77,27 +81,33 @@ pub(super) struct Trial {
     pub(super) control: ClusterControl,
     pub(super) stop: Stop,
     pub(super) folder: RunFolder,
+    info: RunInfo,
+}
+
+/// The run of a trial.
+pub(super) struct Tried {
+    pub(super) results: Results,
+    pub(super) events: Arc<Vec<Event>>,
+}
+
+impl Tried {
+    /// Whether the system serves now, but too few operations have succeeded to check the workload.
+    pub(super) fn needs_longer_load(&self) -> bool {
+        self.results.facts.recovery.is_some()
+            && operations::failed_check(self).is_some_and(|it| it.verdict == Verdict::Unknown)
+    }
 }
 
 impl Trial {
     /// Prepares a cluster whose files are below `root`. The thread must have entered a runtime.
     pub(super) fn new(
-        options: ResolvedRun,
+        mut options: ResolvedRun,
         chosen: &ChosenPlatform,
         root: &Path,
         stop: Stop,
     ) -> anyhow::Result<Trial> {
-        let time = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ").to_string();
-        let folder = RunFolder::create(root, options.first().workload.name, &time, options.seed)?;
-        Trial::in_folder(options, chosen, folder, stop)
-    }
-
-    pub(super) fn in_folder(
-        options: ResolvedRun,
-        chosen: &ChosenPlatform,
-        folder: RunFolder,
-        stop: Stop,
-    ) -> anyhow::Result<Trial> {
+        options.spec.out = root.to_owned();
+        let (folder, info) = run::begin(&options, &chosen.why, chosen.platform.notes())?;
         let (system, cluster) = run::assemble(&options, chosen, &folder)?;
         Ok(Trial {
             description: options.description(),
@@ -111,6 +121,7 @@ impl Trial {
             cluster,
             stop,
             folder,
+            info,
         })
     }
 
@@ -210,15 +221,21 @@ impl Trial {
             Stage::Open => Some("for every node".to_owned()),
             Stage::Status => Some("every node answers".to_owned()),
             Stage::Leader => {
-                let leader = self.control.leader();
-                Some(leader.map_or("a node led".to_owned(), |leader| format!("{leader} leads")))
+                let nodes = self.cluster.served();
+                let only = (nodes.len() == 1).then_some(nodes[0]);
+                let leader = only.or_else(|| self.control.leader_among(nodes));
+                let none = "every node claims to lead, so none is special".to_owned();
+                Some(leader.map_or(none, |leader| format!("{leader} leads")))
             }
         }
     }
 
     fn open_clients(&self) -> Result<(), (Stage, Failure)> {
         self.cluster.served().iter().try_for_each(|&node| {
-            let opened = self.block_on(session::open(self.client(node).as_mut()));
+            let mut client = self.client(node);
+            let opened = self.block_on(async { timeout(OPEN_TIMEOUT, client.open()).await });
+            let opened = opened
+                .unwrap_or_else(|_| Err(format!("no answer to `open` within {OPEN_TIMEOUT:?}")));
             opened.map_err(|reason| {
                 let silence = self.silence(node);
                 let is_refusal = self.is_refusal(&reason);
@@ -329,17 +346,29 @@ impl Trial {
         self.folder_of(node).join("log")
     }
 
-    /// Does work without faults. As in a run, a logged error counts only during such a time.
-    pub(super) fn without_faults<T>(&self, work: impl FnOnce() -> T) -> T {
-        let length = |node: NodeId| self.log(node).metadata().map_or(0, |log| log.len());
-        let mut quiet: BTreeMap<NodeId, Range<u64>> =
-            self.cluster.nodes().iter().map(|&node| (node, length(node)..u64::MAX)).collect();
-        let result = work();
-        quiet.iter_mut().for_each(|(node, part)| part.end = length(*node));
-        if !self.description.log_rules().never_has_errors() {
-            self.cluster.allow_errors_outside(&quiet);
-        }
-        result
+    /// Starts the cluster without listing anything.
+    pub(super) fn start_silently(&self) -> Result<(), String> {
+        let mut stop = self.stop.clone();
+        self.block_on(async {
+            tokio::select! {
+                started = self.cluster.start() => started.map_err(|error| output::chain(&error)),
+                () = stop.wait() => Err("stopped".to_owned()),
+            }
+        })
+    }
+
+    /// Makes the phases of an ordinary run on the started cluster, and checks it. The nodes keep running.
+    pub(super) fn run(&self, chosen: &ChosenPlatform) -> anyhow::Result<Tried> {
+        let Trial { options, system, cluster, folder, .. } = self;
+        let setting = run::Setting { options, chosen, run_folder: folder };
+        let progress = ProgressPrinter::new(true, options.spec.time_limit);
+        let mut recorded =
+            self.block_on(run::record(setting, system, cluster, progress, self.stop.clone()))?;
+        system.flush_assertions().map_err(anyhow::Error::msg)?;
+        let events = recorded.events.clone();
+        let path = folder.path();
+        let results = self.block_on(run::judge(options, &self.info, &mut recorded, &path)).results;
+        Ok(Tried { results, events })
     }
 
     /// Injects and heals a fault, such as `wipe one`, with the injector of a run, and awaits the recovery.
@@ -380,12 +409,6 @@ impl Trial {
                 })
         };
         self.cluster.nodes().iter().flat_map(of_node).collect()
-    }
-
-    /// The checks of the agreement rules on the logs of this trial, whose lines have no times.
-    pub(super) fn check_agreement(&self) -> Vec<workloads::checker::Check> {
-        let timeline = Timeline { folder: "".as_ref(), began: Instant::now(), faults: &[] };
-        self.cluster.check_agreement(&timeline)
     }
 
     /// Adds the end of a node's log.

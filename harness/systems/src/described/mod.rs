@@ -339,8 +339,8 @@ impl System for Described {
         self.wire.abandon_load();
     }
 
-    fn refused_load(&self) -> Option<u64> {
-        self.wire.refused_load()
+    fn traffic(&self, node: NodeId) -> BoxFuture<'_, Option<crate::own_load::Traffic>> {
+        self.wire.traffic(node)
     }
 
     fn stop_faults_with(&self, handler: StopFaults) {

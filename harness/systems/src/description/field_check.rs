@@ -7,7 +7,7 @@ use super::mistake::Mistake;
 use crate::protocol;
 
 /// The options of a run that may stand in `[options]` and in `hunt.options`.
-pub(super) const RUN_OPTIONS: [&str; 19] = [
+pub(super) const RUN_OPTIONS: [&str; 20] = [
     "workload",
     "without-operations",
     "faults",
@@ -27,6 +27,7 @@ pub(super) const RUN_OPTIONS: [&str; 19] = [
     "read-mode",
     "disk-model",
     "first-start",
+    "waive",
 ];
 
 pub(super) fn require(holds: bool, field: &str, reason: &str) -> Result<(), Mistake> {

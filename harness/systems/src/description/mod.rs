@@ -557,6 +557,13 @@ impl Adapter {
         !self.replica.digest.is_empty()
     }
 
+    /// Whether the nodes tell their states, so that replicas can be compared.
+    #[doc(hidden)]
+    pub fn tells_states(&self) -> bool {
+        let by_protocol = self.protocol().is_some_and(|name| ["store", "etcd"].contains(&name));
+        self.has_digest() || by_protocol && self.external.is_none()
+    }
+
     /// The program that the folder of `--upgrade-to` must have; none if nodes cannot be upgraded.
     pub fn upgrade_program(&self) -> Option<&str> {
         self.upgrade.as_ref().map(|upgrade| upgrade.program.as_str())

@@ -74,6 +74,31 @@ pub fn is_check(command: &str) -> bool {
     is_final_check(command) || Kind::of(command) == Some(Kind::Anytime)
 }
 
+/// Whether a command makes load. The other commands set the system up or check its state.
+#[doc(hidden)]
+pub fn is_driver(command: &str) -> bool {
+    Kind::of(command).is_some_and(Kind::is_driver)
+}
+
+/// The network counters of a container.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct Traffic {
+    /// Number of connections that were not accepted.
+    pub refused: u64,
+    /// Number of TCP segments with data, and of datagrams other than name lookups.
+    pub sent: u64,
+}
+
+impl Traffic {
+    pub fn since(self, earlier: Traffic) -> Traffic {
+        Traffic {
+            refused: self.refused.saturating_sub(earlier.refused),
+            sent: self.sent.saturating_sub(earlier.sent),
+        }
+    }
+}
+
 /// A test command in its container.
 #[derive(Debug)]
 #[non_exhaustive]

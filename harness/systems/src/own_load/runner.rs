@@ -24,7 +24,7 @@ use workloads::workload::Interface;
 
 use super::reports::Reports;
 use super::templates::{FOLDER, Kind, OwnLoad};
-use super::{ASSERT, FIRST, composer};
+use super::{ASSERT, FIRST, Traffic, composer};
 use crate::described::channels::{Channels, CommandChannel};
 use crate::described::live::{self, NoStatus};
 use crate::{Adapter, BoxFuture, Client, Completion, NodeStatus, Nodes, System, SystemOptions};
@@ -62,17 +62,6 @@ struct Shared {
     late_command: OnceLock<String>,
     /// Number of commands so far.
     started: AtomicU64,
-    /// The traffic of the drivers' containers when the load began, and when it had ended.
-    traffic_before: OnceLock<Option<Traffic>>,
-    traffic_after: OnceLock<Option<Traffic>>,
-}
-
-/// The sums of network counters of some containers.
-#[derive(Clone, Copy, Default)]
-struct Traffic {
-    failed_connections: u64,
-    /// TCP segments with data, and datagrams.
-    sent: u64,
 }
 
 impl TestCommands {
@@ -98,8 +87,6 @@ impl TestCommands {
             late_command: OnceLock::new(),
             has_load_ended: watch::Sender::new(false),
             started: AtomicU64::new(0),
-            traffic_before: OnceLock::new(),
-            traffic_after: OnceLock::new(),
         }))
     }
 }
@@ -114,24 +101,6 @@ impl Shared {
         let mut reports = self.reports.lock();
         self.channels.iter().for_each(|channels| reports.update(&channels.assertions));
         look(&mut reports)
-    }
-
-    /// Notes the traffic of the containers that have drivers; none if one of them does not run.
-    async fn note_traffic(&self, note: &OnceLock<Option<Traffic>>) {
-        let drivers = self.load.commands(self.workload).iter().filter(|it| it.kind.is_driver());
-        let nodes = BTreeSet::from_iter(drivers.map(|command| command.node));
-        let sum = async {
-            let mut sum = Traffic::default();
-            for node in nodes {
-                let answer = live::ask(node, &LiveCommand::traffic()).await?;
-                let (failed, sent) = answer.split_once(' ')?;
-                sum.failed_connections += failed.parse::<u64>().ok()?;
-                sum.sent += sent.parse::<u64>().ok()?;
-            }
-            Some(sum)
-        };
-        let sum = sum.await;
-        note.get_or_init(|| sum);
     }
 
     async fn await_evaluation(&self) -> Completion {
@@ -279,10 +248,6 @@ impl Shared {
             sleep(more).await;
         };
 
-        // The requests of the final check must not count as load.
-        if is_last && self.traffic_after.get().is_none() {
-            self.note_traffic(&self.traffic_after).await;
-        }
         match invocation.f {
             FIRST if invocation.value == Value::Null => self
                 .first
@@ -341,9 +306,8 @@ impl System for TestCommands {
                 let completion = shared.run_alone(command.node, &invocation).await;
                 *shared.first.lock() = Some(completion);
             }
-            // The last segments of the set-up must not count as load.
+            // The assertions of the set-up must not count as load.
             sleep(POLL).await;
-            shared.note_traffic(&shared.traffic_before).await;
             shared.with_reports(|reports| reports.evaluations = 0);
         })
     }
@@ -356,11 +320,12 @@ impl System for TestCommands {
         self.0.is_abandoned.send_replace(true);
     }
 
-    fn refused_load(&self) -> Option<u64> {
-        let before = (*self.0.traffic_before.get()?)?;
-        let after = (*self.0.traffic_after.get()?)?;
-        let failed = after.failed_connections.saturating_sub(before.failed_connections);
-        (failed > 0 && after.sent == before.sent).then_some(failed)
+    fn traffic(&self, node: NodeId) -> BoxFuture<'_, Option<Traffic>> {
+        Box::pin(async move {
+            let answer = live::ask(node, &LiveCommand::traffic()).await?;
+            let (refused, sent) = answer.split_once(' ')?;
+            Some(Traffic { refused: refused.parse().ok()?, sent: sent.parse().ok()? })
+        })
     }
 
     fn client(&self, node: NodeId, _: SocketAddr, _: Interface) -> Box<dyn Client> {

@@ -90,6 +90,18 @@ impl Limit {
         }
     }
 
+    /// Whether a run with these kinds of fault can measure the limit at all.
+    pub fn applies_under(&self, kinds: &[&str]) -> bool {
+        let needs_fault = match &self.rule {
+            Rule::Latency { scope, .. } | Rule::Availability { scope, .. } => {
+                ![Phase::All, Phase::Quiet].contains(&scope.phase)
+            }
+            Rule::Failover { .. } | Rule::Recovery { .. } => true,
+            Rule::WriteOutage { .. } | Rule::Cost { .. } => false,
+        };
+        self.fault_kind().map_or(!needs_fault || !kinds.is_empty(), |kind| kinds.contains(&kind))
+    }
+
     /// The time within which a healthy majority must serve, if the limit is about that.
     #[doc(hidden)]
     pub fn failover(&self) -> Option<std::time::Duration> {
@@ -211,8 +223,7 @@ impl Limit {
 }
 
 impl Measurement<'_> {
-    /// One check for each limit among the options of the run, and for each limit of its description
-    /// that the run decides.
+    /// One check for each limit among the options of the run, and in its adapter file.
     pub(crate) fn limit_checks(&self, run: &RunInfo) -> Vec<Check> {
         let mut checks: Vec<Check> = Vec::new();
         let alternatives = LazyCell::new(|| self.alternatives());
@@ -227,7 +238,10 @@ impl Measurement<'_> {
                     Ok(limit) => limit.judge(self).unless_in_doubt(&limit, &alternatives),
                     Err(error) => Judgement::without_samples(error),
                 };
-                if !is_general || verdict != Verdict::Unknown {
+                // A trial at another load leaves the system's limits off its list. Runs without a list
+                // had only the limits of the system that they could decide.
+                let is_old = run.checklist.required.is_empty() && verdict != Verdict::Unknown;
+                if !is_general || run.checklist.has(&name) || is_old {
                     checks.push(Check { reason, ..Check::new(&name, verdict, summary) });
                 }
             }

@@ -15,15 +15,17 @@ impl Cluster {
         self.nodes.iter().copied().filter(|node| self.has_finished(*node)).collect()
     }
 
-    fn report_covered_exits(&self) -> Option<Check> {
+    fn report_covered_exits(&self) -> Check {
         let exits = Vec::from_iter(self.covered_exits.lock().iter().map(|(&node, &count)| {
             format!("{node} of {} ({})", self.service_of(node).name, words::counted(count, "time"))
         }));
-        let summary = format!(
-            "restarted under their restart policy after an exit with an error: {}",
-            exits.join(", ")
-        );
-        (!exits.is_empty()).then(|| Check::new(crate::failure::ENDS, Verdict::Valid, summary))
+        let summary = match exits.join(", ").as_str() {
+            "" => "no service has ended that should stay up".to_owned(),
+            exits => {
+                format!("restarted under their restart policy after an exit with an error: {exits}")
+            }
+        };
+        Check::new(crate::failure::ENDS, Verdict::Valid, summary)
     }
 
     pub(super) fn note_fault(&self) {
@@ -33,7 +35,7 @@ impl Cluster {
 
     /// An unknown check if the verdict depends on something that the description does not say. Must be
     /// called before the nodes are stopped.
-    pub(in crate::run) async fn check_ends(&self, description: &Adapter) -> Option<Check> {
+    pub(in crate::run) async fn check_ends(&self, description: &Adapter) -> Check {
         let follows_fault = |node: NodeId| match self.finished_before_faults.get() {
             Some(early) => !early.contains(&node),
             None => self.had_triggered_fault.load(Ordering::Relaxed),
@@ -43,9 +45,6 @@ impl Cluster {
         if doubts.is_empty() {
             return self.report_covered_exits();
         }
-        Some(Check {
-            reason: Some(doubts.join("; ")),
-            ..Check::new(crate::failure::ENDS, Verdict::Unknown, "a server may be gone".to_owned())
-        })
+        report::checklist::unknown(crate::failure::ENDS, "a server may be gone", doubts.join("; "))
     }
 }

@@ -7,14 +7,14 @@ use std::collections::BTreeMap;
 use std::fs::{File, Metadata};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use platform::machine::{TMP, own_tmp};
 use platform::node_files::{NodePath, path_of, used_paths};
 use platform::{NodeId, ProcessState};
 use systems::described::assertions;
 
-use super::trial::Trial;
+use super::Subject;
 
 /// Limits of the search below one path: levels of folders, and entries.
 const DEPTH_MAX: usize = 4;
@@ -56,16 +56,21 @@ impl FileId {
 
 impl ChangedFiles {
     /// Looks at the places that a running node uses.
-    pub(super) fn find(trial: &Trial, node: NodeId, since: SystemTime) -> ChangedFiles {
-        let folder = trial.folder_of(node);
+    pub(super) fn find(subject: &Subject<'_>, node: NodeId) -> ChangedFiles {
+        let Subject { options, cluster, .. } = subject;
+        let load = subject.dispatcher.events().last().map_or(0, |event| event.time);
+        let since = SystemTime::now() - Duration::from_nanos(load);
+        let (log, description) = (cluster.log(node), options.description());
+        let folder = subject.folder.join("nodes").join(node.to_string());
         let data = folder.join("data");
-        let skipped = [&trial.log(node), &data, &trial.options.spec.out];
+        let skipped = [&log, &data, &options.spec.out];
         let skipped = skipped.into_iter().filter_map(|path| FileId::of(path)).collect();
         let mut found = ChangedFiles { since, skipped, files: BTreeMap::new(), entries_left: 0 };
-        let ProcessState::Running { pid } = trial.platform.process().state(node) else {
+        let state = cluster.states().into_iter().find(|(other, _)| *other == node);
+        let Some((_, ProcessState::Running { pid })) = state else {
             return found;
         };
-        found.search(Path::new(TMP), &own_tmp(&trial.log(node)));
+        found.search(Path::new(TMP), &own_tmp(&log));
         let shared_memory = path_of(pid, SHARED_MEMORY.into());
         // Other programs write to a folder that the node shares with the machine.
         let is_own = FileId::of(&shared_memory.outside) != FileId::of(&shared_memory.inside);
@@ -73,7 +78,7 @@ impl ChangedFiles {
         for NodePath { inside, outside, .. } in paths {
             found.search(&inside, &outside);
         }
-        for path in [folder.as_path()].into_iter().chain(trial.description.folder()) {
+        for path in [folder.as_path()].into_iter().chain(description.folder()) {
             found.search(path, path);
         }
         found

@@ -1,0 +1,115 @@
+//! The runs that a single `run` of a user's system makes first: the rate probe and the negative controls.
+//! Each gives a check of the main run, so their failures reach its verdict and its exit code.
+
+use platform::output;
+use report::checklist::{self, CONTROL, RATE_PROBE};
+use report::exit_code::{Exit, Tally};
+use workloads::checker::{Check, Verdict};
+
+use super::child_runs::ChildRuns;
+use super::pool::{ChildRun, Pool, Request};
+use super::{controls, rate_probe};
+use crate::failure::InconclusiveKind;
+use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::process::{command_line, start};
+use crate::run::{Finished, RunSpec, random_seed, tally_of};
+
+/// Part of the summary of an earlier run whose cluster did not start. If the main run does not start either,
+/// the command ends as any run whose cluster does not start.
+const NOT_STARTED: &str = "failed the check `start`";
+
+/// Makes the runs, and gives `run` their checks and its rate. Returns false if the user stopped them. Must
+/// be called while the process has one thread.
+pub(crate) fn make(run: &mut ResolvedRun) -> anyhow::Result<bool> {
+    let needs_rate =
+        run.spec.lacks_rate && run.adapter.is_some() && !run.description().has_own_load();
+    let needs_control = run.needs_control() && run.checklist().waiver_of(CONTROL).is_none();
+    if !needs_rate && !needs_control {
+        return Ok(true);
+    }
+    let runs = ChildRuns::prepare()?;
+    let mut checks = Vec::new();
+    if needs_rate && let Some(probe) = one(&runs, run, rate_probe::spec(run)?, RATE_PROBE)? {
+        run.spec.rate = rate_probe::choose_rate(run, &probe);
+        command_line::add_rate(run.spec.rate);
+        let summary = "the run that measured the rate had no failure".to_owned();
+        let valid = Check::new(RATE_PROBE, Verdict::Valid, summary);
+        checks.push(check_of(&probe, "the run without faults that measured the rate", valid));
+    }
+    if needs_control {
+        let tests_disks = run.plan.iter().any(|planned| controls::tests_disks(planned.kind));
+        let specs = std::slice::from_ref(&run.spec);
+        for spec in controls::plan(&run.description(), specs, tests_disks)? {
+            let mut last = None;
+            controls::with_attempts(&spec, |spec| {
+                let Some(child) = one(&runs, run, spec, CONTROL)? else {
+                    return Ok((crate::run::phases::control::Observed::Missing, true));
+                };
+                let observed = child.observed();
+                let check = check_of(&child, "the negative control", observed.check());
+                let is_last = child.results.is_none() || check.verdict == Verdict::Invalid;
+                last = Some(check);
+                Ok((observed, is_last))
+            })?;
+            checks.extend(last);
+        }
+    }
+    for check in checks.iter().filter(|check| check.verdict == Verdict::Invalid) {
+        output::note(&output::one_line(&check.summary));
+    }
+    run.earlier_checks = checks;
+    Ok(!runs.is_stopped())
+}
+
+/// Makes the earlier runs, and then `run` in this process. A failure of an earlier run counts even if the
+/// main run is stopped or does not start.
+pub(crate) fn and_main_run(mut run: ResolvedRun) -> anyhow::Result<(Option<Finished>, Tally)> {
+    let goes_on = make(&mut run)?;
+    let has_failed = run.earlier_checks.iter().any(|check| check.verdict == Verdict::Invalid);
+    let is_start = run.earlier_checks.iter().all(|check| check.summary.contains(NOT_STARTED));
+    let finished = match if goes_on { start::run(run) } else { Ok(None) } {
+        Err(error) if has_failed && !is_start => {
+            output::note(&format!("error: {error:#}"));
+            None
+        }
+        finished => finished?,
+    };
+    let mut tally = tally_of(finished.as_ref());
+    tally.extend((has_failed && finished.is_none()).then_some(Exit::Invalid));
+    Ok((finished, tally))
+}
+
+/// Makes one run beside the folder of the `main` run. None if the user has stopped the command before.
+fn one(
+    runs: &ChildRuns,
+    main: &ResolvedRun,
+    spec: RunSpec,
+    name: &str,
+) -> anyhow::Result<Option<ChildRun>> {
+    let out = main.spec.out.join(format!("{name}-{}", random_seed()));
+    let mut request = Some(((), Request::new(spec, &out)));
+    Ok(Pool::new(runs, 1).next_in_order(|| Ok(request.take()))?.map(|((), run)| run))
+}
+
+/// Returns `otherwise`, unless the run has failed or is undecided. Only such a run keeps its files.
+fn check_of(run: &ChildRun, what: &str, otherwise: Check) -> Check {
+    let evidence = run.evidence();
+    let folder = run.folder.as_deref().map(crate::run::relative).unwrap_or_default();
+    let undecided = evidence.inconclusive.iter().find(|it| it.kind == InconclusiveKind::Undecided);
+    if let Some(failure) = evidence.failures.first() {
+        let found = run.folder.as_deref().and_then(|it| crate::run::detection::find(it, failure));
+        let found = found.map_or_else(|| failure.to_string(), |it| it.sentence().to_owned());
+        let summary = format!("{what} failed the check `{}`: {found}; see {folder}", failure.check);
+        return Check::new(&otherwise.name, Verdict::Invalid, summary);
+    }
+    if let Some(it) = undecided.filter(|_| !run.interrupted) {
+        let summary = format!("{what} is undecided; see {folder}");
+        return checklist::unknown(
+            &otherwise.name,
+            summary,
+            format!("{}: {}", it.check, it.reason),
+        );
+    }
+    run.remove();
+    otherwise
+}
