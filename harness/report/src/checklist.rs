@@ -124,7 +124,9 @@ impl Checklist {
         made.extend(self.earlier.iter().cloned());
         for name in &self.required {
             if made.iter().all(|check| check.name != *name) {
-                made.push(unknown(name, NOT_CHECKED, "the run did not get as far as this check"));
+                let reason = "the run did not get as far as this check";
+                let is_waived = self.waiver_of(name).is_some();
+                made.push(unknown(name, NOT_CHECKED, if is_waived { NOT_CHECKED } else { reason }));
             }
         }
         let apply = |check: Check| match self.waiver_of(&check.name) {

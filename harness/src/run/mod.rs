@@ -46,7 +46,6 @@ use platform::namespaces::Entered;
 use platform::{NodeId, Platform, output};
 use record::program;
 use report::analysis::Judged;
-use report::checklist::ENDS;
 use report::effects::EFFECTS;
 use report::exit_code::{Exit, Tally};
 use report::figures::Recording;
@@ -268,9 +267,6 @@ pub(crate) async fn operate(
     if let Ok(recorded) = &mut recorded {
         let full = "the disk with the results was full during the run";
         recorded.facts.harness_failures.extend(was_disk_full.then(|| full.to_owned()));
-        if options.checklist().has(ENDS) {
-            recorded.node_checks.push(cluster.check_ends(&options.description()).await);
-        }
     }
     if spec.hold && recorded.is_ok() && !stop.requested() {
         output::note(&format!(

@@ -46,24 +46,25 @@ struct Row {
 }
 
 const HEALTHY: Situation =
-    Nodes("", "--step '1s for 300ms: power-loss n1, after answer' --near 1s");
+    Nodes("", "--rate 30 --step '1s for 300ms: power-loss one, after answer' --near 1s");
 const BROKEN: Situation = Nodes(
     "forgets two-leaders digests-differ",
-    "--rate 30 --step '1s for 300ms: kill n1' --limit 'p50 under 1ns' --waive control",
+    "--rate 30 --step '1s for 300ms: kill all' --limit 'p50 under 1ns' --waive control",
 );
-const CRASHES: Situation = Nodes("crashes-under-load", "--rate 500");
+const CRASHES: Situation = Nodes("crashes-under-load", "--nodes 1 --rate 500");
 /// Nothing succeeds, and the fault's event never comes.
 const REFUSES: Situation = Nodes(
     "refuses",
-    "--rate 30 --step '1s for 1s: kill n1, after log: never' --waive control \
+    "--rate 30 --step '1s for 1s: kill one, after log: never' --waive control \
      --final-reads each-leader",
 );
 const SILENT: Situation = Nodes(
     "silent never-joins garbles slow stores-elsewhere",
-    "--rate 10 --step '0s for 300ms: kill n1' --step '1s for 300ms: power-loss n2, after log: never' \
-     --near 1s --final-reads each-leader",
+    "--rate 10 --step '0s for 300ms: kill n1' --step '1s for 300ms: power-loss one, after log: never' \
+     --near 1s",
 );
-const UNDECIDED: Situation = Nodes("", "--check-budget 1ns");
+const UNDECIDED: Situation = Nodes("", "--nodes 1 --time-limit 200ms --check-budget 1ns");
+const PROBED: Situation = Nodes("", "--nodes 1 --time-limit 200ms");
 
 fn table() -> Vec<Row> {
     let row = |check, broken, no_evidence, healthy| Row { check, broken, no_evidence, healthy };
@@ -75,7 +76,12 @@ fn table() -> Vec<Row> {
         row("durability", Some(BROKEN), REFUSES, HEALTHY),
         row("exercised", None, REFUSES, HEALTHY),
         row("final-reads", None, REFUSES, HEALTHY),
-        row("complete", None, Nodes("crashes-under-load", "--rate 500 --stop-at-crash"), HEALTHY),
+        row(
+            "complete",
+            None,
+            Nodes("crashes-under-load", "--nodes 1 --rate 500 --stop-at-crash"),
+            HEALTHY,
+        ),
         row("faults", None, REFUSES, HEALTHY),
         row("exercised-under-fault", None, REFUSES, HEALTHY),
         row("events", None, SILENT, HEALTHY),
@@ -87,9 +93,9 @@ fn table() -> Vec<Row> {
         row("replicas", Some(BROKEN), SILENT, HEALTHY),
         row("cluster", None, SILENT, HEALTHY),
         row("clients", None, SILENT, HEALTHY),
-        row("leaders", None, SILENT, store),
+        row("leaders", None, REFUSES, store),
         row("control", Some(Nodes("crashes-when-new", POWER_LOSS)), SILENT, HEALTHY),
-        row("rate-probe", Some(Nodes("crashes-under-load", "")), UNDECIDED, HEALTHY),
+        row("rate-probe", Some(Nodes("crashes-under-load", "--nodes 1")), UNDECIDED, PROBED),
         row("commands", Some(Compose("fails")), Compose("hangs"), Compose("works")),
         row("assertions", Some(Compose("fails")), Compose("hangs"), Compose("works")),
         row("ends", None, Elsewhere("containers::no_verdict_guesses"), Compose("works")),
@@ -153,6 +159,7 @@ fn verdicts(situation: Situation) -> BTreeMap<String, String> {
     };
     let line = format!("--world sealed --faults none --seed 1 --time-limit 3s {options}");
     let mut ended = project.execute(&line);
+    assert!(ended.code() <= Some(3), "{situation:?}: {ended:?}");
     if situation == CutOff {
         for file in ["facts.json", "node-checks.json", "node-failures.json", "results.json"] {
             let _ = std::fs::remove_file(project.dir.path().join("results/latest").join(file));

@@ -75,6 +75,9 @@ impl Measurement<'_> {
                 && served.last().is_some_and(|last| last.sent + RECENT >= end)
                 && !latest.iter().any(is_good)
         });
+        if !all.iter().any(|it| it.outcome.is_served()) {
+            return Check::new(BASELINE, Verdict::Unknown, "no operation succeeded".to_owned());
+        }
         let Some(((node, is_write), _)) = in_doubt else {
             let summary = "service after the last heal could be compared with healthy service";
             return Check::new(BASELINE, Verdict::Valid, summary.to_owned());

@@ -11,7 +11,7 @@ use nemesis::plan::PlannedFault;
 use nemesis::record::{FaultRecord, OPTIONAL};
 use nemesis::sequence::{Sequence, awaits_leader};
 use platform::{NodeId, output};
-use report::checklist::{CLIENTS, CLUSTER, LEADERS, REPLICAS, TERMS};
+use report::checklist::{CLIENTS, CLUSTER, ENDS, LEADERS, REPLICAS, TERMS};
 use report::figures::{LoadRecord, Pacing};
 use report::results::RunFacts;
 use sealed::requests::Request;
@@ -480,6 +480,9 @@ pub(crate) async fn record(
         let system = system.as_ref();
         let check = super::one_cluster::check(system, cluster, options, &events, &stop);
         node_checks.push(check.await);
+    }
+    if checklist.has(ENDS) {
+        node_checks.push(cluster.check_ends(&description).await);
     }
     let mut node_failures = recovery.failures;
     node_failures.extend(facts.node_findings.iter().cloned().map(crashes::reported));

@@ -92,8 +92,8 @@ impl DoctorArgs {
     fn run_options(&self, workload: &str, description: &Adapter) -> Result<ResolvedRun, BadUsage> {
         let spec = self.adapter.as_ref().map_or_else(RunSpec::default, RunSpec::new);
         let spec = spec.workload(workload).faults("none").nodes(self.nodes(description)).seed(1);
-        // Fewer keys need fewer clients.
-        let mut spec = spec.out(&self.out).system(self.system()).platform(self.platform).keys(1);
+        // Fewer keys need fewer clients, and two show a client that ignores the key.
+        let mut spec = spec.out(&self.out).system(self.system()).platform(self.platform).keys(2);
         spec.adapter.clone_from(&self.adapter);
         spec.settings.clone_from(&self.settings);
         spec.programs.clone_from(&self.programs);
