@@ -157,8 +157,7 @@ impl Entry {
         // Wrong data does not reveal its cause, and a stronger fault has its own ways to lose data.
         // So an entry for a restart must not suppress a loss after a power loss. A read that went back
         // is exempt only if a later read has shown that the restart lost nothing.
-        let has_lost_nothing = failure.is_stale_read()
-            || failure.is_old_read() && !run.possible_losses.contains(failure);
+        let has_lost_nothing = failure.is_old_read();
         let needs_same_class = failure.is_wrong_data()
             && !has_lost_nothing
             && !self.is_documented
@@ -561,10 +560,6 @@ mod tests {
         let left = |fault| accepted.remaining(&Evidence::example(&[fault], &[back, lost]));
         assert_eq!(left("power-loss"), [Signature::example(lost)]);
         assert_eq!(left("pause").len(), 2);
-
-        let mut overwritten = Evidence::example(&["power-loss"], &[back]);
-        overwritten.possible_losses = overwritten.failures.clone();
-        assert_eq!(accepted.remaining(&overwritten), overwritten.failures);
     }
 
     #[test]

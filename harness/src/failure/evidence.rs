@@ -8,9 +8,7 @@ use nemesis::FaultClass;
 use report::exit_code::Exit;
 use serde::{Deserialize, Serialize};
 
-use super::{
-    Failure, FaultsAndSettings, IMPOSSIBLE_RESULT, LOST_WRITE, NOT_LINEARIZABLE, Signature,
-};
+use super::{Failure, FaultsAndSettings, IMPOSSIBLE_RESULT, NOT_LINEARIZABLE, Signature};
 
 /// The checks that are inconclusive if a fault had no effect, or overlapped with no operation.
 const FAULT_CHECKS: [&str; 2] = ["faults", "exercised-under-fault"];
@@ -31,10 +29,6 @@ pub(crate) struct Evidence {
     /// [`Failure::caused_by`].
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) consequences: Vec<(Signature, Vec<Signature>)>,
-    /// The reads that missed a write, where the run cannot tell whether that write was late or lost; see
-    /// [`Failure::may_be_loss`].
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) possible_losses: Vec<Signature>,
     #[serde(rename = "gaps")]
     pub(crate) inconclusive: Vec<InconclusiveCheck>,
 }
@@ -109,8 +103,6 @@ impl FaultEffects {
 impl Evidence {
     pub(crate) fn set_failures(&mut self, failures: &[Failure]) {
         self.failures = failures.iter().map(|it| it.signature.clone()).collect();
-        let doubtful = failures.iter().filter(|it| it.may_be_loss);
-        self.possible_losses = doubtful.map(|it| it.signature.clone()).collect();
         let caused = failures.iter().filter(|it| !it.caused_by.is_empty());
         self.consequences = caused.map(|it| (it.signature.clone(), it.caused_by.clone())).collect();
     }
@@ -164,10 +156,7 @@ impl Evidence {
                     && other.check != failure.check
                     && !other.may_mask_others()
             };
-            // Beside a missing write, `run/detection` drops an impossible result as its consequence.
-            let explains_other_results = failure.has_anomaly(&[LOST_WRITE]);
-            explains_other_results
-                || failure.may_mask_others() && !self.failures.iter().any(names_it)
+            failure.may_mask_others() && !self.failures.iter().any(names_it)
         })
     }
 }

@@ -38,6 +38,7 @@ pub(crate) const ASSERTIONS: &str = report::assertions::NAME;
 pub(crate) const CLUSTER: &str = "cluster";
 pub(crate) const COMMANDS: &str = "commands";
 pub(crate) const CRASH: &str = "crash";
+pub(crate) const DURABILITY: &str = "durability";
 pub(crate) const ENDS: &str = "ends";
 pub(crate) const RECOVERY: &str = "recovery";
 pub(crate) const REPLICAS: &str = "replicas";
@@ -72,6 +73,8 @@ pub(crate) const REPLICA_BEHIND: &str = "replica-behind";
 pub(crate) const WENT_BACK: &str = "went-back";
 /// The anomaly of a history that is linearizable except that reads returned outdated values.
 pub(crate) const STALE_READ: &str = "stale-read";
+/// The anomaly of a read that missed a write, where the run cannot tell whether that write was late or lost.
+pub(crate) const POSSIBLE_LOSS: &str = "possible-loss";
 /// The anomaly of a violation of linearizability for which no more specific anomaly was found.
 pub(crate) const IMPOSSIBLE_RESULT: &str = "impossible-result";
 /// The name under which earlier releases reported every violation of linearizability but stale reads.
@@ -86,7 +89,7 @@ pub(crate) const VANISHED_WRITE: &str = "vanished-write";
 /// `crash` does not.
 pub(crate) fn is_history_check(check: &str) -> bool {
     // A custom checker may have any name, so the other checks are the ones to list.
-    const NON_HISTORY_CHECKS: [&str; 18] = [
+    const NON_HISTORY_CHECKS: [&str; 19] = [
         AGREEMENT,
         CLUSTER,
         STARVED,
@@ -94,6 +97,7 @@ pub(crate) fn is_history_check(check: &str) -> bool {
         ASSERTIONS,
         COMMANDS,
         CRASH,
+        DURABILITY,
         REPLICAS,
         SPIN,
         TERMS,
@@ -137,9 +141,6 @@ pub(crate) struct Failure {
     /// The end of the first read that missed a lost or late write, in nanoseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) first_sign: Option<u64>,
-    /// Whether a read missed a write, and the run cannot tell whether that write was late or lost.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) may_be_loss: bool,
     /// The crashes from which this failure followed, such as the first panic of the same process. Empty
     /// for a failure that stands on its own.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -162,7 +163,6 @@ impl Failure {
             log_offset: None,
             violated_by: None,
             first_sign: None,
-            may_be_loss: false,
             caused_by: Vec::new(),
             is_first_of_last_process: false,
         }

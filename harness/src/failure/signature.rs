@@ -8,7 +8,8 @@ use systems::ClientFailure;
 
 use super::{
     COMMANDS, COUNTER_TOO_LOW, CRASH, IMPOSSIBLE_RESULT, LOSSES, LOST_WRITE, NOT_LINEARIZABLE,
-    RECOVERY, REPLICA_BEHIND, REPLICAS, SPIN, STALE_READ, START, STATUS, VANISHED_WRITE, WENT_BACK,
+    POSSIBLE_LOSS, RECOVERY, REPLICA_BEHIND, REPLICAS, SPIN, STALE_READ, START, STATUS,
+    VANISHED_WRITE, WENT_BACK,
 };
 
 /// The wildcard that matches any text in a field of a [`Signature`]. Users can write it in the file
@@ -28,8 +29,8 @@ const UNSPECIFIC_ANOMALIES: [&str; 8] = [
     "unbounded-staleness",
 ];
 /// The anomalies that earlier releases reported together as [`NOT_LINEARIZABLE`].
-const KINDS_OF_NOT_LINEARIZABLE: [&str; 4] =
-    [LOST_WRITE, REPLICA_BEHIND, WENT_BACK, IMPOSSIBLE_RESULT];
+const KINDS_OF_NOT_LINEARIZABLE: [&str; 5] =
+    [LOST_WRITE, POSSIBLE_LOSS, REPLICA_BEHIND, WENT_BACK, IMPOSSIBLE_RESULT];
 /// Adya's anomalies that are cycles of dependencies between transactions.
 const CYCLES: [&str; 5] = ["G0", "G1c", "G-single", "G-nonadjacent", "G2-item"];
 /// The suffixes of the forms of a cycle, from the most severe to the mildest. The milder forms are
@@ -145,7 +146,7 @@ impl Signature {
         let is_loss = self.is_loss() || self.has_anomaly(&[NOT_LINEARIZABLE]);
         self.names(seen)
             || is_loss
-                && seen.has_anomaly(&[VANISHED_WRITE, WENT_BACK, REPLICA_BEHIND])
+                && seen.has_anomaly(&[VANISHED_WRITE, WENT_BACK, REPLICA_BEHIND, POSSIBLE_LOSS])
                 && self.names(&Signature { anomaly: self.anomaly.clone(), ..seen.clone() })
     }
 
@@ -266,6 +267,10 @@ impl Signature {
 
     pub(crate) fn is_stale_read(&self) -> bool {
         self.anomaly.as_deref() == Some(STALE_READ)
+    }
+
+    pub(crate) fn may_be_loss(&self) -> bool {
+        self.has_anomaly(&[POSSIBLE_LOSS])
     }
 
     /// Whether a read returned an old value: a stale read, or a read that went back after a restart.

@@ -26,6 +26,7 @@ const ANOMALIES: &[(&str, &str)] = &[
     ("lost-row", "Lost write"),
     ("replica-behind", "Acknowledged write that stays missing{on}"),
     ("stale-read", "Stale read{on}"),
+    ("possible-loss", "Stale read or lost write{on}"),
     ("went-back", "Read that went back in time{on}"),
     ("vanished-write", "Unacknowledged write that came and went"),
     ("unwritten-value", "Read of a value that was never written{on}"),
@@ -136,9 +137,6 @@ pub(crate) fn of(failure: &Failure, faults: &[FaultRecord]) -> String {
             format!("Impossible result{}{}", operation.unwrap_or_default(), node("on"))
         }
         (check, anomaly) => match anomaly.and_then(describe_anomaly) {
-            Some(what) if failure.may_be_loss => {
-                what.replace("{on}", &format!(" or lost write{}", node("on")))
-            }
             Some(what) => what.replace("{on}", &node("on")),
             // Only the checker of a user has other anomalies.
             None => format!("Violation of {}{}", anomaly.unwrap_or(check), node("on")),

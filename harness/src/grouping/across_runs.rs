@@ -102,7 +102,8 @@ fn add_group(groups: &mut Vec<OccurrenceGroup>, new: OccurrenceGroup) {
 /// that missed a write are most simply explained by that loss.
 fn join_ambiguous_reads_to_losses(groups: &mut Vec<OccurrenceGroup>) {
     let is_ambiguous = |it: &OccurrenceGroup| {
-        it.profile.accepted.is_none() && it.occurrences.iter().all(|it| it.primary().may_be_loss)
+        it.profile.accepted.is_none()
+            && it.occurrences.iter().all(|it| it.primary().signature.may_be_loss())
     };
     for position in (0..groups.len()).rev() {
         let reads = &groups[position];

@@ -275,7 +275,7 @@ fn best_example<'a>(
         let trigger = explanation.and_then(|it| it.trigger.as_ref());
         (
             it.run.folder.is_some(),
-            !it.primary().may_be_loss,
+            !it.primary().signature.may_be_loss(),
             // Only a simulated run repeats exactly, and can be traced.
             smallest.is_sealed,
             trigger.is_some_and(|trigger| profile.always_had(&trigger.needs)),

@@ -119,9 +119,6 @@ pub(crate) struct RunFailure {
     pub(crate) title: String,
     /// The checker's or the system's own sentence about the failure.
     pub(crate) summary: String,
-    /// Whether a read missed a write, and the run cannot tell whether that write was late or lost.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) may_be_loss: bool,
     /// The guarantee that was violated, for example `A term has at most one leader.`
     pub(crate) guarantee: String,
     /// The operations of the counterexample, one line each. Empty if the run's files were not kept.

@@ -15,8 +15,8 @@ use crate::executor::pool::ChildRun;
 use crate::executor::run_record::relative;
 use crate::explain::kept_test::KeptTest;
 use crate::failure::{
-    AGREEMENT, ASSERTIONS, COMMANDS, Evidence, Failure, FaultEffects, HARNESS, RECOVERY, START,
-    Signature, TERMS, USAGE, is_limit, title,
+    AGREEMENT, ASSERTIONS, COMMANDS, DURABILITY, Evidence, Failure, FaultEffects, HARNESS,
+    RECOVERY, START, Signature, TERMS, USAGE, is_limit, title,
 };
 use crate::grouping::group_failures;
 use crate::outcome::assertions::AssertionCounts;
@@ -176,7 +176,6 @@ fn describe(folder: &Path, failure: &Failure, faults: &[FaultRecord]) -> RunFail
     RunFailure {
         title: title::of(failure, faults),
         summary: failure.sentence().to_owned(),
-        may_be_loss: failure.may_be_loss,
         guarantee: guarantee(folder, check).to_owned(),
         operations: failure.operations().iter().map(terminal::operation_line).collect(),
         explanation: failure.explanation().to_vec(),
@@ -199,6 +198,7 @@ fn guarantee(folder: &Path, check: &str) -> &'static str {
         RECOVERY => "After the last fault, every node serves clients again and catches up.",
         START => "The cluster starts with every setting that its adapter file offers.",
         AGREEMENT => "All nodes, across their restarts, log the same value for a key.",
+        DURABILITY => "In the end, every acknowledged write is on every node.",
         TERMS => "A term has at most one leader.",
         _ if is_limit(check) => "The system serves within its limits.",
         _ => "Nodes keep running, and agree on their state.",

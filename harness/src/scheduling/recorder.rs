@@ -106,8 +106,6 @@ impl Recorder {
             let has_failure = |it: &&Occurrence| {
                 let own = it.signatures().take(if position == 0 { 1 } else { usize::MAX });
                 it.accepted == new.accepted
-                    // A run that rules out a loss is a better example than one that does not.
-                    && (new.primary().may_be_loss || !it.primary().may_be_loss)
                     && it.run.evidence.conditions.system == new.run.evidence.conditions.system
                     && { own }.any(|own| own.resembles(failure))
             };

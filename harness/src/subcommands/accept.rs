@@ -139,8 +139,6 @@ fn covering<'a>(given: &KeptTest, accepted: &'a Accepted) -> Option<&'a Entry> {
         Some(Evidence {
             conditions,
             failures: [&finding.failures[..], &finding.consequences].concat(),
-            // The file does not say whether its run has ruled out a loss.
-            possible_losses: finding.failures.clone(),
             ..Evidence::default()
         })
     })?;

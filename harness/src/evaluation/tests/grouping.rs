@@ -92,17 +92,15 @@ fn lost_writes_stand_first_and_an_accepted_stale_read_does_not_cover_them() {
 }
 
 #[test]
-fn a_read_that_may_show_a_loss_joins_the_loss_unless_a_stale_read_is_proved() {
-    let stale = |may_be_loss| {
-        let mut run = outcome("a", &["pause"], &[STALE]);
-        run.failures[0].may_be_loss = may_be_loss;
-        run
-    };
+fn a_read_that_may_show_a_loss_joins_the_loss_and_a_stale_read_does_not() {
+    let doubtful = "check = 'linearizable', workload = 'register', anomaly = 'possible-loss'";
+    let stale =
+        |may_be_loss| outcome("a", &["pause"], &[if may_be_loss { doubtful } else { STALE }]);
     let counts = |runs: Vec<RunOutcome>| {
         Vec::from_iter(finished(&campaign(runs)).items.iter().map(|it| it.runs))
     };
     assert_eq!(counts(vec![stale(true), run(&[LOST])]), [2]);
-    assert_eq!(counts(vec![stale(true), run(&[LOST]), stale(false)]), [1, 2]);
+    assert_eq!(counts(vec![stale(true), run(&[LOST]), stale(false)]), [2, 1]);
 }
 
 #[test]
