@@ -58,9 +58,6 @@ pub trait Device: Send + Sync {
         Err(PlatformError::Unsupported(format!("the disks of this platform have no model {model}")))
     }
 
-    /// Notes that its node is about to start; see [`disk::Tree::note_restart`].
-    fn note_start(&self) {}
-
     /// Unmounts it for good, and leaves the data directory at `data` beside the root.
     fn remove(&self) -> Result<(), PlatformError>;
 }

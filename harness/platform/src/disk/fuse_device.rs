@@ -132,10 +132,6 @@ impl Device for FuseDevice {
         Ok(())
     }
 
-    fn note_start(&self) {
-        self.shared.lock().tree.note_restart();
-    }
-
     fn remove(&self) -> Result<(), PlatformError> {
         self.unmount()?;
         let (data, backing) = (self.folder.join("data"), self.folder.join("backing"));

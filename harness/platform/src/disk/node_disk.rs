@@ -94,7 +94,6 @@ impl Disk {
     pub fn note_start(&self) -> Result<(), PlatformError> {
         self.check_mounted()?;
         self.begin_phase(Usage::Unused);
-        self.device.note_start();
         Ok(())
     }
 

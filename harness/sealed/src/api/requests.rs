@@ -113,8 +113,6 @@ pub struct SignalledChild {
 pub enum DiskRequest {
     /// Sets its model, and makes everything durable. Answered by nothing.
     SetModel(DiskModel),
-    /// Says that its node is about to start; see [`disk::Tree::note_restart`]. Answered by nothing.
-    NoteStart,
     /// Asks for the losses of its latest power loss. Answered by [`disk::LossReport`].
     LastLoss,
     /// Asks for [`disk::Tree::changes`], with those of mapped files. Answered by that number.

@@ -137,7 +137,6 @@ impl Disks {
         let disk = self.get(node)?;
         match request {
             DiskRequest::SetModel(model) => disk.tree.set_model(model),
-            DiskRequest::NoteStart => disk.tree.note_restart(),
             DiskRequest::LastLoss => return Ok(serde_json::to_value(disk.tree.last_loss())),
             DiskRequest::Changes => {
                 disk.record_all_mapped()?;

@@ -73,10 +73,6 @@ impl Device for SealedDevice {
         set.map_err(|error| PlatformError::Unsupported(error.to_string()))
     }
 
-    fn note_start(&self) {
-        let _ = send::<()>(&Request::Disk(self.node.0, DiskRequest::NoteStart));
-    }
-
     fn remove(&self) -> Result<(), PlatformError> {
         send_disk_request(self.node, DiskOrder::Remove)
     }
