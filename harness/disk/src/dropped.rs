@@ -87,14 +87,6 @@ impl Dropped {
         self.0.extract_if(pages, is_saved).for_each(drop);
     }
 
-    /// See [`crate::Tree::note_restart`].
-    pub(crate) fn restarted(&mut self, model: DiskModel) {
-        self.0.retain(|_, page| {
-            page.is_beyond_ext4 = true;
-            model != DiskModel::Ext4
-        });
-    }
-
     /// Gives the files the bytes that the disk has.
     pub(crate) fn revert(self) -> io::Result<Vec<DroppedRange>> {
         let mut reverted = Vec::new();

@@ -15,8 +15,8 @@ pub const PAGE: u64 = 4096;
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum DiskModel {
-    /// Like ext4 with its default options. Names and truncations are in one journal, which any sync
-    /// commits. Appends survive in their order, overwritten pages in any order.
+    /// Like ext4 with its default options. Names and truncations are in one journal, which the
+    /// sync of any changed file commits. Appends survive in their order, overwritten pages in any order.
     #[default]
     Ext4,
     /// Only what POSIX promises: a sync saves its own file or directory, and nothing else is
@@ -46,7 +46,7 @@ impl FromStr for DiskModel {
 /// The kind of fsync that makes new, moved and removed names durable. It selects a [`DiskModel`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NameRule {
-    /// An fsync of any file: one journal holds all names, as in ext4 and XFS.
+    /// An fsync of any changed file: one journal holds all names, as in ext4 and XFS.
     Journal,
     /// Only an fsync of the directory that holds the name. POSIX promises no more.
     Directory,
@@ -87,7 +87,7 @@ impl BeyondExt4 {
             BeyondExt4::HalfRename => "a rename left both names",
             BeyondExt4::FlushedData => "data was lost that ext4 would have written by itself",
             BeyondExt4::DroppedData => {
-                "data that a failed fsync dropped stayed lost after a restart or a write to its page"
+                "data that a failed fsync dropped stayed lost after a write to its page"
             }
         }
     }

@@ -59,6 +59,16 @@ impl NameChange {
         self.entries().any(|entry| entry.directory.number == directory)
     }
 
+    /// Whether it changes this directory, or a name of this file.
+    pub(crate) fn concerns(&self, number: u64) -> bool {
+        let names_it = |entry: &DirectoryEntry| {
+            Inode::find(&entry.directory, &entry.name).is_ok_and(|inode| inode.number == number)
+        };
+        self.touches(number)
+            || self.saved().is_some_and(|saved| saved.inode.number == number)
+            || self.entries().any(names_it)
+    }
+
     /// The file or directory that it removes.
     pub(crate) fn saved(&self) -> Option<Saved> {
         match self {

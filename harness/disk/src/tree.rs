@@ -415,17 +415,18 @@ impl Tree {
 
     /// Makes the changes of a file or directory before `moment` durable.
     pub fn sync(&mut self, number: u64, moment: Moment) {
+        let number = if number == ROOT { self.root.number } else { number };
+        self.undo.commit_for(number, moment);
         self.undo.sync_file(number, moment);
-        self.undo.commit(moment);
-        self.undo.sync_directory(if number == ROOT { self.root.number } else { number }, moment);
+        self.undo.sync_directory(number, moment);
         self.release();
     }
 
     /// Makes the changes before `moment` durable in the pages that hold this range of a file.
     pub fn sync_range(&mut self, number: u64, range: Range<u64>, moment: Moment) {
         let pages = range.start / PAGE * PAGE..range.end.div_ceil(PAGE).saturating_mul(PAGE);
+        self.undo.commit_for(number, moment);
         self.undo.sync_range(number, &pages, moment);
-        self.undo.commit(moment);
         self.release();
     }
 
@@ -447,12 +448,6 @@ impl Tree {
         if let Some(queue) = self.undo.files.get(&number) {
             self.dropped.add(queue);
         }
-    }
-
-    /// Records that the programs on the disk start again. Under [`DiskModel::Ext4`] failed syncs
-    /// then turn out to have written their data, so that ending is a safe answer to such an error.
-    pub fn note_restart(&mut self) {
-        self.dropped.restarted(self.undo.model);
     }
 
     /// Deletes the files whose removal has become durable.

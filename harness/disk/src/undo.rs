@@ -195,6 +195,14 @@ impl UndoLog {
         }
     }
 
+    /// Commits the journal for a sync of a file or directory. ext4 does that only if the file has changed.
+    pub(crate) fn commit_for(&mut self, number: u64, moment: Moment) {
+        let mut names = self.names.iter().filter(|(at, _)| *at >= self.committed);
+        if self.files.contains_key(&number) || names.any(|(_, change)| change.concerns(number)) {
+            self.commit(moment);
+        }
+    }
+
     /// Writes the changes of a file as ext4 does without a sync.
     fn write_back(&mut self, number: u64, moment: Moment) {
         if self.model == DiskModel::Ext4 {

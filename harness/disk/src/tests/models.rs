@@ -131,6 +131,17 @@ fn overwritten_pages_survive_in_any_order() {
 }
 
 #[test]
+fn a_sync_of_an_unchanged_file_saves_no_name() {
+    let after_sync_of = |name| {
+        least(Ext4, move |disk: &mut Disk| {
+            disk.write("new", 0, b"");
+            disk.sync(name);
+        })
+    };
+    assert_eq!([after_sync_of("log"), after_sync_of("new")], ["log=", "log= new="]);
+}
+
+#[test]
 fn a_new_file_needs_a_sync_of_its_directory_only_under_posix() {
     let create = |disk: &mut Disk| {
         disk.write("new", 0, b"a");
@@ -219,11 +230,6 @@ fn the_retry_of_a_failed_sync_saves_nothing() {
         disk.sync("log");
     };
     check(append, &["log=0*4096,a*2,b*1"], &["log=0*4098,b*1"]);
-    let restart = |disk: &mut Disk| {
-        retry(disk);
-        disk.tree.note_restart();
-    };
-    check(restart, &["log=a*4098"], &["log=0*4098"]);
     let write_again = |disk: &mut Disk| {
         retry(disk);
         disk.write("log", 0, &[b'a'; PAGE + 2]);
