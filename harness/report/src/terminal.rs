@@ -298,12 +298,14 @@ pub(crate) fn end_of(operation: &CounterexampleOperation) -> String {
 pub fn operation_line(operation: &CounterexampleOperation) -> String {
     let end = end_of(operation);
     let node = operation.node.as_deref().map_or(String::new(), |node| format!(" on {node}"));
+    // In a history without times, every time is 0.
+    let when = match operation.times().any(|time| time > 0) {
+        true => format!("{} to {end}", words::moment(operation.invoke_time)),
+        false => format!("invoked at event {}", operation.invoke_index),
+    };
     format!(
-        "  {}  {:<28} process {}{node}, {} to {end}",
-        operation.label,
-        operation.text,
-        operation.process,
-        words::moment(operation.invoke_time),
+        "  {}  {:<28} process {}{node}, {when}",
+        operation.label, operation.text, operation.process
     )
 }
 
