@@ -295,6 +295,38 @@ fn a_page_shows_the_nemesis_around_the_counterexample() {
     }
 }
 
+#[test]
+fn a_history_without_times_gets_none() {
+    let folder = Folder::new();
+    let stale = "0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :read nil\n1 :ok :read nil\n";
+    let lost = "0 :invoke :add 1\n0 :ok :add 1\n1 :invoke :read nil\n1 :ok :read []\n";
+    let locks = |grant| {
+        String::from_iter(
+            [0, 1].map(|it| format!("{it} :invoke :acquire nil\n{it} :ok :acquire {grant}\n")),
+        )
+    };
+    for (text, model, code) in [
+        (stale, "register", 1),
+        (stale, "register --property bounded-staleness", 2),
+        (stale, "availability", 2),
+        (lost, "set-full --property set-full", 1),
+        (&locks("{:token 1, :lease-ms 2000}"), "lock", 2),
+        (&locks("1"), "lock", 1),
+    ] {
+        folder.write("history.txt", text);
+        for (file, to) in [("history.jsonl", "jsonl"), ("history.edn", "edn")] {
+            check::convert(&folder.options(&format!("history.txt -o {file} --to {to}"))).unwrap();
+            assert!(!folder.read(file).contains("time"), "{}", folder.read(file));
+        }
+        for file in ["history.txt", "history.jsonl", "history.edn"] {
+            let said = folder.check(&format!("{file} --model {model}"), code, "");
+            let is_unit =
+                |word: &str| ["ns", "µs", "ms", "s"].contains(&word.trim_end_matches([',', '.']));
+            assert!(!said.split_whitespace().any(is_unit), "{said}");
+        }
+    }
+}
+
 #[test_tiers::tier(ci)]
 fn limits_are_named() {
     let folder = Folder::new();

@@ -7,6 +7,7 @@ use history::{Float, Operation, Outcome, Value};
 
 use super::findings::measured;
 use crate::model::UnsuitableOperation;
+use crate::order::{has_times, needs_times};
 use crate::{Budget, Check, CheckOptions, Verdict};
 
 /// Length of a window in the check of the table.
@@ -132,6 +133,9 @@ pub(super) fn check(
     _options: &CheckOptions,
     _budget: &dyn Budget,
 ) -> Result<Check, UnsuitableOperation> {
+    if !operations.is_empty() && !has_times(operations) {
+        return Ok(needs_times("availability", "how long no operation succeeded"));
+    }
     let measure = availability(operations, WINDOW);
     let share = |share: f64| Value::Float(Float(share));
     let mut measurements = vec![

@@ -21,7 +21,7 @@ use history::{Operation, Outcome, Value};
 use rustc_hash::FxHashMap;
 
 use super::findings::{Basis, Findings, Spending, brief, measured};
-use super::order::{Moment, by_key, moments};
+use super::order::{Moment, by_key, has_times, moments, needs_times};
 use crate::model::UnsuitableOperation;
 use crate::{Budget, Check, CheckOptions};
 
@@ -79,11 +79,14 @@ fn judge(
     let (mut acquisitions, mut spent) = (0_u64, None);
     let mut tokens = 0;
     let mut compared = 0;
+    let (is_timed, mut lacks_times) = (has_times(operations), false);
     for (key, members) in by_key(operations) {
         let mut lock =
             Lock { operations, actions: &actions, key, members: &members, findings: &mut findings };
         let judged = match question {
-            Question::Exclusion => lock.exclusion(&mut spending),
+            Question::Exclusion => {
+                lock.exclusion(is_timed, &mut spending).map(|it| lacks_times |= it)
+            }
             Question::Fencing => lock.fencing(&mut spending),
         };
         if let Err(reason) = judged {
@@ -126,7 +129,9 @@ fn judge(
         Question::Exclusion => "mutual-exclusion",
         Question::Fencing => "fencing",
     };
-    Ok(findings.check(name, spent, valid, measurements))
+    let check = findings.check(name, spent, valid, measurements);
+    let is_open = lacks_times && check.anomalies.is_empty();
+    Ok(if is_open { needs_times(name, "whether a lease had ended") } else { check })
 }
 
 fn action(operation: &Operation) -> Result<Action, UnsuitableOperation> {
@@ -177,7 +182,9 @@ struct Lock<'a, 'f> {
 }
 
 impl Lock<'_, '_> {
-    fn exclusion(&mut self, spending: &mut Spending<'_>) -> Result<(), String> {
+    /// Returns whether two clients may have held the lock, and only times could tell if a lease had ended.
+    fn exclusion(&mut self, is_timed: bool, spending: &mut Spending<'_>) -> Result<bool, String> {
+        let mut lacks_times = false;
         let operations = self.operations;
         let mut holders: FxHashMap<u64, Holder> = FxHashMap::default();
         for moment in moments(operations, self.members) {
@@ -202,15 +209,19 @@ impl Lock<'_, '_> {
                         .filter(|(process, _)| **process != operation.process)
                         .map(|(_, holder)| *holder)
                         .min_by_key(|holder| holder.acquire);
-                    if let Some(holder) = other {
-                        self.two_holders(holder, position);
+                    match other {
+                        Some(holder) if !is_timed && holder.until.or(until).is_some() => {
+                            lacks_times = true
+                        }
+                        Some(holder) => self.two_holders(holder, position),
+                        None => {}
                     }
                     holders.insert(operation.process, Holder { acquire: position, until });
                 }
                 (Action::Acquire { .. } | Action::Release | Action::Use { .. }, _) => {}
             }
         }
-        Ok(())
+        Ok(lacks_times)
     }
 
     fn two_holders(&mut self, holder: Holder, position: usize) {
@@ -236,17 +247,12 @@ impl Lock<'_, '_> {
                 (Some(_), None) => "and did not ask to release it before C".to_owned(),
                 (None, None) => "and never asked to release it".to_owned(),
             };
+            let [a, b] = [first, &operations[position]].map(|it| it.complete_time.unwrap_or(0));
+            let later =
+                if b > a { format!(" {} after A,", duration(b - a)) } else { String::new() };
             vec![
                 format!("A got the lock (event {held}) {end}."),
-                format!(
-                    "B got it too, {} after A, while A surely held it.",
-                    duration(
-                        operations[position]
-                            .complete_time
-                            .unwrap_or(0)
-                            .saturating_sub(first.complete_time.unwrap_or(0))
-                    )
-                ),
+                format!("B got it too,{later} while A surely held it."),
             ]
         });
     }

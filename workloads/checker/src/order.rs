@@ -4,6 +4,7 @@ use history::{Operation, Outcome, Value};
 use rustc_hash::FxHashMap;
 
 use crate::model::UnsuitableOperation;
+use crate::{Check, Verdict};
 
 /// Refuses a history without any function that the checker judges, such as `get` for `read`: it would
 /// pass without a look at it.
@@ -18,6 +19,17 @@ pub(super) fn expect_some(
         }
         _ => Ok(()),
     }
+}
+
+/// Whether the history has times. In a history without them, every time is 0.
+pub(super) fn has_times(operations: &[Operation]) -> bool {
+    operations.iter().any(|it| it.invoke_time > 0 || it.complete_time > Some(0))
+}
+
+/// The result of a check that cannot tell `what` without times.
+pub(super) fn needs_times(name: &str, what: &str) -> Check {
+    let reason = Some("the history has no times".to_owned());
+    Check { reason, ..Check::new(name, Verdict::Unknown, format!("only times can tell {what}")) }
 }
 
 /// Positions of the operations of each key, keys in order of first appearance.

@@ -17,6 +17,7 @@ use super::{
 };
 use crate::findings::unanswered;
 use crate::model::{Decision, Entry, Model, ObjectModel, UnsuitableOperation};
+use crate::order::{has_times, needs_times};
 
 /// Bounds below this count as zero: 1 µs.
 const RESOLUTION_NS: u64 = 1_000;
@@ -83,6 +84,9 @@ pub fn check_staleness<M: ObjectModel>(
         ),
         PartitionCounts { unknown, .. } if unknown > 0 => {
             (Verdict::Unknown, format!("{unknown} keys could not be decided"))
+        }
+        _ if !operations.is_empty() && !has_times(operations) => {
+            return Ok(needs_times(name, "how stale the reads are"));
         }
         _ => {
             (Verdict::Valid, format!("every read is {}{}", at_most(worst), unanswered(operations)))

@@ -40,6 +40,8 @@ fn convert_and_tell(args: &ConvertArgs) -> anyhow::Result<Tally> {
         None => Box::new(BufWriter::new(io::stdout().lock())),
     };
     let mut edn = EdnWriter::new();
+    let has_times = events.is_timed() || first.iter().any(|event| event.time > 0);
+    let mut line = Vec::new();
     let mut first = first.into_iter();
     while let Some(event) = first.next().map(Ok).or_else(|| events.next()) {
         let event = event.with_context(|| source.name())?;
@@ -51,10 +53,16 @@ fn convert_and_tell(args: &ConvertArgs) -> anyhow::Result<Tally> {
                 event.index
             ));
         }
-        let written = match args.to {
-            Target::Jsonl => write_event(&mut sink, &event),
-            Target::Edn => edn.write(&mut sink, &event),
+        line.clear();
+        let (written, no_time) = match args.to {
+            Target::Jsonl => (write_event(&mut line, &event), r#""time":0,"#),
+            Target::Edn => (edn.write(&mut line, &event), ":time 0, "),
         };
+        // The time is the second field of a line, so no value can be mistaken for it.
+        if !has_times && event.time == 0 {
+            line = String::from_utf8_lossy(&line).replacen(no_time, "", 1).into_bytes();
+        }
+        let written = written.and_then(|()| sink.write_all(&line));
         if is_closed(written).with_context(writing)? {
             return Ok(Tally::from(Exit::Unknown));
         }

@@ -9,7 +9,7 @@ use history::{Float, Operation, Value};
 use super::timeline::{Element, Timeline};
 use crate::findings::{Basis, Findings, Spending, brief, label, measured, text};
 use crate::model::{Initial, UnsuitableOperation};
-use crate::order::by_key;
+use crate::order::{by_key, has_times};
 use crate::{Budget, Check, CheckOptions, Measurement};
 
 /// Quantiles of the latencies, as shares of all elements.
@@ -67,6 +67,9 @@ pub(crate) fn check(
         let mut judge =
             Judge { operations, key, last_reads, findings: &mut findings, tally: &mut tally };
         elements.iter().for_each(|element| judge.element(element, options.initial.as_ref()));
+    }
+    if !has_times(operations) {
+        (tally.until_stable, tally.until_lost) = (Vec::new(), Vec::new());
     }
     let measurements = measurements(&mut tally, &findings);
     let summary =
@@ -187,10 +190,13 @@ impl Judge<'_, '_> {
                 None => "Nothing removes elements, so it was lost.".to_owned(),
             };
             let missed = format!(
-                "{} began {} after A ended, and did not find {name}; nor did any read after it. \
+                "{} began{} after A ended, and did not find {name}; nor did any read after it. \
                 {conclusion}",
                 label(wrong),
-                duration(operations[missed].invoke_time.saturating_sub(known_at))
+                match operations[missed].invoke_time.saturating_sub(known_at) {
+                    0 => String::new(),
+                    time => format!(" {}", duration(time)),
+                }
             );
             let outcome = if element.acknowledged.is_some() { "was" } else { "was never" };
 let origin = addition.map(|_| format!("{} added {name}, which {outcome} acknowledged.", label(wrong + 1)));

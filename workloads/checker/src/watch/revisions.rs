@@ -153,14 +153,14 @@ impl<'a> Judge<'a, '_> {
         };
         let mut ended: Vec<_> = operations.iter().enumerate().filter_map(reached).collect();
         ended.extend(&told);
-        ended.sort_by_cached_key(|&(position, _)| operations[position].complete_time);
-        told.sort_by_cached_key(|&(position, _)| operations[position].invoke_time);
+        ended.sort_by_cached_key(|&(position, _)| operations[position].complete_index);
+        told.sort_by_cached_key(|&(position, _)| operations[position].invoke_index);
         let mut ended = ended.into_iter().peekable();
         let mut newest: Option<(i64, usize)> = None;
         for (position, revision) in told {
-            let began = Some(operations[position].invoke_time);
+            let began = Some(operations[position].invoke_index);
             while let Some((earlier, its)) =
-                ended.next_if(|&(it, _)| operations[it].complete_time < began)
+                ended.next_if(|&(it, _)| operations[it].complete_index < began)
             {
                 newest = newest.max(Some((its, earlier)));
             }

@@ -81,7 +81,7 @@ impl<'a> CallsReader<'a> {
             return Ok(Some(Event {
                 index,
                 // The format has an order, but no times.
-                time: index * 1_000_000,
+                time: 0,
                 scheduled: None,
                 process: Process::Client(process),
                 kind,

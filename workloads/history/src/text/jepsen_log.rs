@@ -71,8 +71,6 @@ impl<'a> JepsenLogReader<'a> {
             if let Some(parts) = parts(text) {
                 let mut event = event_of(line, text, &parts, &mut self.open, &mut self.clients)?;
                 event.index = self.position;
-                // The log has an order, but no usable times.
-                event.time = self.position * 1_000_000;
                 self.position += 1;
                 return Ok(Some(event));
             }

@@ -113,7 +113,7 @@ fn events(sessions: &[Session]) -> Vec<Event> {
                 let index = events.len() as u64;
                 events.push(Event {
                     index,
-                    time: index * 1_000_000,
+                    time: 0,
                     scheduled: None,
                     process: Process::Client(process),
                     kind,
