@@ -43,8 +43,9 @@ impl Monitor {
         Some(NodeStatus {
             leads: status.role == "leader",
             term: status.term,
+            // A group has at most five replicas. Any other node has no log that could catch up.
+            committed: (status.role != "none").then_some(status.committed),
             role: status.role,
-            committed: Some(status.committed),
             wall_clock: (status.wall_clock != 0).then_some(status.wall_clock),
         })
     }
