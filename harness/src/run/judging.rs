@@ -1,4 +1,6 @@
-//! Judges the history of a run by the checkers of its workloads.
+//! Judges the history of a run by the checkers of its workloads, and by the check `durability`.
+
+pub(crate) mod durability;
 
 use std::path::Path;
 
@@ -14,8 +16,10 @@ use report::results::RunFacts;
 use workloads::checker::{Budget, Check};
 use workloads::history::Event;
 
+use self::durability::Durability;
 use super::detection;
 use super::phases::exercised;
+use super::visibility::Visibility;
 
 /// The checks of each workload, on its own operations.
 pub(crate) fn checks(
@@ -30,15 +34,13 @@ pub(crate) fn checks(
     for part in parts {
         let events = part.clients.events(events);
         let mut checks = promise::checks(part.workload, part.promise, &events, budget);
-        for check in &mut checks {
-            if let Some(loss) =
-                detection::loss_behind_stale_reads(check, part, &events, faults, facts)
-            {
-                *check = loss;
-            }
-        }
         let effects = effects.of(part.workload.name);
         exercised::tighten(&mut checks, part.workload, effects, &events, faults, facts);
+        if durability::applies_to(part.workload)
+            && let Some(visibility) = Visibility::of(part, &events)
+        {
+            checks.push(Durability::of(&visibility, &events, faults, facts).check());
+        }
         if parts.len() > 1 {
             checks.extend(exercised::beside_others(&events, faults, facts));
         }
@@ -85,8 +87,8 @@ mod tests {
             }
         }
         let budget = CheckBudget::start(Duration::from_secs(60), 2 << 30);
-        let checks =
-            checks(&parts, &RunEffects::default(), &events, &[], &fixtures::facts(), &budget);
+        let facts = RunFacts { final_heal: Some(0), recovery: Some(0), ..fixtures::facts() };
+        let checks = checks(&parts, &RunEffects::default(), &events, &[], &facts, &budget);
         let worst = |name| {
             let own = checks.iter().filter(|check| workload_of(check) == Some(name));
             own.map(|check| check.verdict).max()

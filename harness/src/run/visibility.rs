@@ -1,25 +1,48 @@
-//! Finds the reads that miss an acknowledged write, and follows whether that write ever appears. Pure.
+//! Follows each write of a built-in workload: which reads miss it, and which nodes show it in the end. Pure.
 //!
 //! ```text
-//! write 2 ─ok   read → 1   ...   read → 2                    2 arrived late: a stale read
-//! write 2 ─ok   read → 1   ...   final reads → 1, 1, 1       2 never appears: a lost write
+//! write 2 ─ok   read → 1   ...   final reads → 2, 2, 2       on all nodes: the first read was stale
+//! write 2 ─ok   read → 1   ...   final reads → 2, 1, 2       on some nodes: a replica is behind
+//! write 2 ─ok   read → 1   ...   final reads → 1, 1, 1       on no node: the write is lost
 //! ```
 //!
-//! The checkers decide whether a history is valid. This module only tells which kind of wrong data an
-//! invalid history shows, and which final reads must be repeated to find that out.
+//! | file | job |
+//! |---|---|
+//! | `accesses.rs` | turns the operations of each workload into reads and writes of objects |
+//! | `messages.rs` | does that for queues, logs and watches, whose reads return only a part of the object |
+//! | `accounts.rs` | decides whether the balances of a bank show all transfers |
+//! | `missed.rs` | finds the writes that one read misses |
 
-use std::borrow::Cow;
+mod accesses;
+mod accounts;
+mod messages;
+mod missed;
+#[cfg(test)]
+pub(crate) mod tests;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use check::promise::Part;
 use report::operations::{TimedOperation, pair};
 use workloads::history::{Event, EventKind, Value};
-use workloads::workload::Interface;
+use workloads::workload::{Interface, Workload};
 
-/// The properties under which writes take effect in their real-time order. Under any other property, an
-/// older write may rightly overwrite a newer one.
-const REAL_TIME_PROPERTIES: [&str; 5] =
-    ["linearizable", "strict-serializable", "counter-bounds", "bounded-staleness", "revisions"];
+use self::missed::ReadIndex;
+
+/// The properties under which a read shows every write that was acknowledged before the read began.
+const CURRENT_READS: [&str; 4] =
+    ["linearizable", "strict-serializable", "counter-bounds", "revisions"];
+
+/// Whether the properties of a workload forbid stale reads.
+pub(crate) fn forbids_stale_reads(part: &Part) -> bool {
+    part.expectations().iter().any(|it| CURRENT_READS.contains(&it.property))
+}
+
+/// The property, if any, under which the writes of a workload take effect in their real-time order.
+pub(crate) fn real_time_property(part: &Part) -> Option<&'static str> {
+    let mut properties = part.expectations().into_iter().map(|it| it.property);
+    properties.find(|it| CURRENT_READS.contains(it) || *it == "bounded-staleness")
+}
 
 /// How the writes to an object determine the result of a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,148 +53,129 @@ pub(crate) enum ObjectKind {
     Collection,
     /// A read returns the sum of all writes, which are positive.
     Counter,
+    /// A read returns the balances after all transfers.
+    Accounts,
+    /// A read delivers some messages. The value of its access lists those that it should have delivered.
+    Messages,
+}
+
+impl ObjectKind {
+    /// `None` if clients cannot read back what they wrote, as with locks, and for a custom workload.
+    pub(crate) fn of(workload: &Workload) -> Option<ObjectKind> {
+        ObjectKind::of_interface(workload.interface).filter(|_| workload.is_built_in())
+    }
+
+    fn of_interface(interface: Interface) -> Option<ObjectKind> {
+        use Interface::*;
+        match interface {
+            Register | SizedRegister | KeyValue | Text | MultiRegister | ReadWrite | WriteOnce
+            | Sequential => Some(ObjectKind::Register),
+            Set | SetValue | LockSet | ListAppend | Monotonic => Some(ObjectKind::Collection),
+            Counter => Some(ObjectKind::Counter),
+            Bank => Some(ObjectKind::Accounts),
+            Queue | Log | Watch => Some(ObjectKind::Messages),
+            Lock | Lease | UniqueIds => None,
+        }
+    }
 }
 
 /// A read or a write of one object. A transaction, a scan or a compare-and-set has several.
-#[derive(Clone)]
 struct Access<'a> {
     operation: TimedOperation<'a>,
-    value: Cow<'a, Value>,
+    value: Value,
 }
 
-/// The successful reads of one register, collection or counter, and the writes that have not failed.
+impl Access<'_> {
+    /// The index of the event that invoked it.
+    fn sent(&self) -> u64 {
+        self.operation.invocation.index
+    }
+
+    /// The index of the event that acknowledged it.
+    fn acknowledged(&self) -> Option<u64> {
+        self.operation.completion.filter(|it| it.kind == EventKind::Ok).map(|it| it.index)
+    }
+}
+
+/// The successful reads of one object, and the writes that have not failed.
 #[derive(Default)]
 struct ObjectHistory<'a> {
     writes: Vec<Access<'a>>,
     reads: Vec<Access<'a>>,
+    /// The last invocation that asked for the whole object and wrote nothing.
+    request: Option<&'a Event>,
 }
 
-/// The reads and writes of one workload, by object. An object is named by the key of the operation and
-/// by the key inside the transaction or scan, if there is one.
+/// The key of an operation, and the key inside its transaction, scan or poll.
+pub(crate) type ObjectName = (Option<Value>, Option<Value>);
+type Objects<'a> = BTreeMap<ObjectName, ObjectHistory<'a>>;
+
+/// The reads and writes of one workload, by object.
 pub(crate) struct Visibility<'a> {
     pub(crate) kind: ObjectKind,
-    objects: BTreeMap<(Option<&'a Value>, Option<&'a Value>), ObjectHistory<'a>>,
+    /// Whether a write takes effect after all writes that were acknowledged before it began.
+    is_in_real_time: bool,
+    objects: Objects<'a>,
 }
 
-/// A read that does not show a write, although that write was acknowledged before the read was sent.
+/// A read that does not show a write, although that write had taken effect before the read was sent.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct BehindRead<'a> {
     pub(crate) read: TimedOperation<'a>,
     /// The earliest write that `read` has missed.
     pub(crate) write: TimedOperation<'a>,
-    /// Whether a read that was sent later shows a missed write, which was therefore not lost.
+    /// Whether a later read shows a missed write, and the node of `read` catches up.
     pub(crate) arrives_later: bool,
     /// The time at which the node of `read` had first returned a missed write itself, if it had.
     pub(crate) shown_by_node_at: Option<u64>,
 }
 
-/// The last read of one object through each node.
-pub(crate) struct LastReads<'a> {
-    pub(crate) current: Vec<TimedOperation<'a>>,
+/// What the final reads show of one object that has acknowledged writes.
+pub(crate) struct FinalState<'a> {
+    pub(crate) name: ObjectName,
+    /// The read to repeat for more evidence.
+    pub(crate) request: Option<&'a Event>,
+    /// The number of acknowledged writes.
+    pub(crate) writes: usize,
+    /// The last read through each node.
+    pub(crate) reads: Vec<TimedOperation<'a>>,
+    /// Those of the reads that lack an acknowledged write.
     pub(crate) behind: Vec<BehindRead<'a>>,
-    /// Whether two of the reads returned different values of a register.
-    pub(crate) disagree: bool,
-}
-
-/// The value of a map's field, or null.
-fn field<'a>(map: &'a Value, name: &str) -> &'a Value {
-    map.get(name).unwrap_or(&Value::Null)
+    /// Whether all the reads lack one and the same write.
+    pub(crate) is_lost: bool,
+    /// The nodes whose answer may still change: they lack a write that took effect, or they disagree.
+    pub(crate) unsettled: BTreeSet<Option<&'a str>>,
 }
 
 impl<'a> Visibility<'a> {
-    /// `None` for a workload whose reads do not show single writes, such as `bank`, and for a custom one.
+    /// `None` for a workload without an [`ObjectKind`].
     pub(crate) fn of(part: &Part, events: &'a [Event]) -> Option<Visibility<'a>> {
-        let is_in_real_time =
-            part.expectations().iter().any(|it| REAL_TIME_PROPERTIES.contains(&it.property));
-        Visibility::of_interface(part.workload.interface, events)
-            .filter(|_| is_in_real_time && part.workload.is_built_in())
+        let interface = part.workload.interface;
+        ObjectKind::of(part.workload)?;
+        // Revisions order the writes that watches see.
+        let is_in_real_time = real_time_property(part).is_some() || interface == Interface::Watch;
+        Visibility::of_interface(interface, is_in_real_time, events)
     }
 
-    fn of_interface(interface: Interface, events: &'a [Event]) -> Option<Visibility<'a>> {
-        use Interface::*;
-        let kind = match interface {
-            Register | SizedRegister | KeyValue | Text | MultiRegister | ReadWrite | WriteOnce
-            | Watch => ObjectKind::Register,
-            Set | SetValue | LockSet | ListAppend => ObjectKind::Collection,
-            Counter => ObjectKind::Counter,
-            _ => return None,
+    fn of_interface(
+        interface: Interface,
+        is_in_real_time: bool,
+        events: &'a [Event],
+    ) -> Option<Visibility<'a>> {
+        let operations = pair(events);
+        // A scan shows the state itself, and needs no old revisions.
+        let has_scans =
+            interface == Interface::Watch && operations.iter().any(|it| it.invocation.f == "scan");
+        let kind =
+            if has_scans { ObjectKind::Register } else { ObjectKind::of_interface(interface)? };
+        let objects = match kind {
+            ObjectKind::Messages => messages::objects(interface, &operations),
+            _ => accesses::objects(interface, &operations),
         };
-        let mut visibility = Visibility { kind, objects: BTreeMap::new() };
-        for operation in pair(events).into_iter().filter(|it| it.outcome() != EventKind::Fail) {
-            visibility.add(interface, operation);
-        }
-        Some(visibility)
+        Some(Visibility { kind, is_in_real_time, objects })
     }
 
-    fn add(&mut self, interface: Interface, operation: TimedOperation<'a>) {
-        let Event { f, key, value: argument, .. } = operation.invocation;
-        let result = operation.completion.filter(|it| it.kind == EventKind::Ok).map(|it| &it.value);
-        let access = |value: &'a Value| {
-            // A text is identified by its last piece, because each piece is written only once.
-            let text = value.as_str().filter(|_| interface == Interface::Text);
-            let piece = text.map(|text| {
-                text.trim_end_matches(',').rsplit([',', '-']).next().unwrap_or_default()
-            });
-            let piece =
-                piece.map(|piece| if piece.is_empty() { Value::Null } else { Value::from(piece) });
-            Access { operation, value: piece.map_or(Cow::Borrowed(value), Cow::Owned) }
-        };
-        let (key, objects) = (key.as_ref(), &mut self.objects);
-        match f.as_str() {
-            "scan" if interface == Interface::Watch => {
-                let Some(pages) =
-                    result.and_then(Value::as_list).filter(|_| field(argument, "at").is_null())
-                else {
-                    return;
-                };
-                let entries = Vec::from_iter(
-                    pages.iter().flat_map(|page| field(page, "entries").as_list()).flatten(),
-                );
-                let prefix = field(argument, "prefix").as_str().unwrap_or_default();
-                for ((_, name), object) in objects {
-                    if name.and_then(Value::as_str).is_some_and(|name| name.starts_with(prefix)) {
-                        let entry = entries.iter().find(|entry| Some(field(entry, "key")) == *name);
-                        object.reads.push(access(
-                            entry.map_or(&Value::Null, |entry| field(entry, "value")),
-                        ));
-                    }
-                }
-            }
-            "put" | "read-put" => objects
-                .entry((None, Some(&argument[0])))
-                .or_default()
-                .writes
-                .push(access(&argument[1])),
-            "delete" => {
-                let name = (interface == Interface::Watch).then_some(argument);
-                objects.entry((key, name)).or_default().writes.push(access(&Value::Null));
-            }
-            "read" | "scan" => {
-                objects.entry((key, None)).or_default().reads.extend(result.map(access))
-            }
-            "write" | "add" | "append" => {
-                objects.entry((key, None)).or_default().writes.push(access(argument))
-            }
-            "cas" => {
-                let object = objects.entry((key, None)).or_default();
-                object.reads.extend(result.map(|_| access(&argument[0])));
-                object.writes.push(access(&argument[1]));
-            }
-            "txn" => {
-                for step in result.unwrap_or(argument).as_list().unwrap_or_default() {
-                    let object = objects.entry((key, Some(&step[1]))).or_default();
-                    if step[0].as_str() != Some("r") {
-                        object.writes.push(access(&step[2]));
-                    } else if result.is_some() {
-                        object.reads.push(access(&step[2]));
-                    }
-                }
-            }
-            _ => {}
-        }
-    }
-
-    /// All reads that have missed an acknowledged write, in the order in which they were sent.
+    /// All reads that have missed a write, in the order in which they were sent.
     pub(crate) fn behind_reads(&self) -> Vec<BehindRead<'a>> {
         let of_object = |object: &ObjectHistory<'a>| {
             let index = ReadIndex::new(self.kind, object);
@@ -184,228 +188,81 @@ impl<'a> Visibility<'a> {
 
     /// Whether a write that was sent after `time` has been acknowledged.
     pub(crate) fn has_write_since(&self, time: u64) -> bool {
-        let mut writes = self.objects.values().flat_map(|it| &it.writes).map(|it| it.operation);
-        writes.any(|it| it.invocation.time > time && it.outcome() == EventKind::Ok)
+        let mut writes = self.objects.values().flat_map(|it| &it.writes);
+        writes.any(|it| it.operation.invocation.time > time && it.acknowledged().is_some())
     }
 
-    /// For each object, the last read through each node, among the reads that `is_final` selects.
-    pub(crate) fn last_reads(&self, is_final: impl Fn(&Event) -> bool) -> Vec<LastReads<'a>> {
-        let of_object = |object: &ObjectHistory<'a>| {
-            let reads = object.reads.iter().filter(|read| is_final(read.operation.invocation));
+    /// The state of each written object, by the reads from the time `since` on.
+    pub(crate) fn final_states(&self, since: u64) -> Vec<FinalState<'a>> {
+        let state = |(name, object): (&ObjectName, &ObjectHistory<'a>)| {
+            let last_write = object.writes.iter().filter_map(Access::acknowledged).max()?;
+            let reads = object.reads.iter();
+            let reads =
+                reads.filter(|it| it.operation.invocation.time >= since && it.sent() > last_write);
             let by_node = BTreeMap::from_iter(reads.map(|read| (read.operation.node(), read)));
-            let values = BTreeSet::from_iter(by_node.values().map(|read| &read.value));
-            let disagree = self.kind == ObjectKind::Register && values.len() > 1;
-            let mut last = LastReads { current: Vec::new(), behind: Vec::new(), disagree };
-            let index = ReadIndex::new(self.kind, object);
-            for read in by_node.into_values() {
-                match index.behind(read) {
-                    Some(behind) => last.behind.push(behind),
-                    None => last.current.push(read.operation),
-                }
-            }
-            last
+            let mut reads = Vec::from_iter(by_node.into_values());
+            reads.sort_by_key(|read| read.sent());
+            Some(self.final_state(name, object, &reads))
         };
-        self.objects.values().map(of_object).collect()
+        self.objects.iter().filter_map(state).collect()
     }
-}
 
-/// Looks up when the reads of one object have shown each value.
-struct ReadIndex<'o, 'a> {
-    kind: ObjectKind,
-    object: &'o ObjectHistory<'a>,
-    /// For each value or element, the index of the last event that invoked a read which returned it, and
-    /// for each node the completion of the first such read.
-    shown: BTreeMap<&'o Value, (u64, BTreeMap<Option<&'a str>, &'a Event>)>,
-}
-
-impl<'o, 'a> ReadIndex<'o, 'a> {
-    fn new(kind: ObjectKind, object: &'o ObjectHistory<'a>) -> ReadIndex<'o, 'a> {
-        let mut index = ReadIndex { kind, object, shown: BTreeMap::new() };
-        for Access { operation, value } in &object.reads {
-            let values = match kind {
-                ObjectKind::Collection => value.as_list().unwrap_or_default(),
-                ObjectKind::Register | ObjectKind::Counter => std::slice::from_ref(&**value),
-            };
-            for (value, completion) in values.iter().zip(operation.completion.into_iter().cycle()) {
-                let (last, by_node) = index.shown.entry(value).or_default();
-                *last = operation.invocation.index;
-                by_node.entry(operation.node()).or_insert(completion);
-            }
+    fn final_state(
+        &self,
+        name: &ObjectName,
+        object: &ObjectHistory<'a>,
+        reads: &[&Access<'a>],
+    ) -> FinalState<'a> {
+        let index = ReadIndex::new(self.kind, object);
+        let differ = self.kind == ObjectKind::Register
+            && reads.iter().any(|read| read.value != reads[0].value);
+        let mut unsettled = BTreeSet::new();
+        let mut lacking = Vec::new();
+        for read in reads {
+            let mut missed = index.missed(read);
+            missed.retain(|write| self.is_in_real_time || index.must_follow(write, read));
+            unsettled.extend((differ || !missed.is_empty()).then(|| read.operation.node()));
+            missed.retain(|write| write.acknowledged().is_some());
+            lacking.push(BTreeMap::from_iter(missed.into_iter().map(|it| (it.sent(), it))));
         }
-        index
-    }
-
-    /// The writes that were acknowledged before `read` was sent, and that `read` does not reflect.
-    fn missed(&self, read: &Access<'a>) -> Vec<&'o Access<'a>> {
-        let acknowledged = |write: &Access<'_>| {
-            write.operation.completion.filter(|it| it.kind == EventKind::Ok).map(|it| it.index)
+        let is_nowhere = |sent: &u64| lacking.iter().all(|it| it.contains_key(sent));
+        let lost = lacking.iter().flatten().find(|(sent, _)| is_nowhere(sent)).map(|(_, it)| *it);
+        // Nodes that keep different acknowledged writes of a register each lack the write of the other.
+        let source = |read: &Access<'a>| {
+            object.writes.iter().rfind(|it| it.value == read.value && it.acknowledged().is_some())
         };
-        let writes = &self.object.writes;
-        let before = writes.iter().filter(|it| {
-            acknowledged(it).is_some_and(|index| index < read.operation.invocation.index)
+        let is_split = differ && lacking.iter().all(BTreeMap::is_empty);
+        let rival = reads.last().filter(|_| is_split).and_then(|read| source(read));
+        let behind = reads.iter().zip(&lacking).filter_map(|(read, lacks)| {
+            let rival = rival.filter(|it| it.value != read.value && source(read).is_some());
+            let write = lost.or(lacks.values().next().copied()).or(rival)?.operation;
+            let read = read.operation;
+            Some(BehindRead { read, write, arrives_later: false, shown_by_node_at: None })
         });
-        match self.kind {
-            ObjectKind::Collection => {
-                let elements = BTreeSet::from_iter(read.value.as_list().unwrap_or_default());
-                before.filter(|write| !elements.contains(&*write.value)).collect()
-            }
-            ObjectKind::Counter => {
-                let sum: i64 = before.clone().filter_map(|write| write.value.as_i64()).sum();
-                Vec::from_iter(
-                    before.rev().take(1).filter(|_| read.value.as_i64().unwrap_or(0) < sum),
-                )
-            }
-            ObjectKind::Register => {
-                // Any write of the returned value may be the one that was read, and an empty register may
-                // still be in its initial state. A write is missed if it began after all of these took effect.
-                let end = read.operation.completion.map_or(u64::MAX, |it| it.index);
-                let sources =
-                    Vec::from_iter(writes.iter().filter(|it| {
-                        it.value == read.value && it.operation.invocation.index < end
-                    }));
-                let first_read = self
-                    .shown
-                    .get(&*read.value)
-                    .and_then(|(_, by_node)| by_node.values().map(|it| it.index).min());
-                let first_read = first_read.filter(|_| sources.len() == 1 && !read.value.is_null());
-                let took_effect = sources.iter().map(|it| {
-                    acknowledged(it).into_iter().chain(first_read).min().unwrap_or(u64::MAX)
-                });
-                // A value that nobody wrote is another anomaly.
-                let Some(settled) = took_effect.chain(read.value.is_null().then_some(0)).max()
-                else {
-                    return Vec::new();
-                };
-                before
-                    .filter(|write| {
-                        write.operation.invocation.index >= settled && write.value != read.value
-                    })
-                    .collect()
-            }
+        FinalState {
+            name: name.clone(),
+            request: object.request,
+            writes: object.writes.iter().filter_map(Access::acknowledged).count(),
+            reads: reads.iter().map(|read| read.operation).collect(),
+            behind: behind.collect(),
+            is_lost: lost.is_some(),
+            unsettled,
         }
     }
 
-    fn behind(&self, read: &Access<'a>) -> Option<BehindRead<'a>> {
-        let missed = self.missed(read);
-        let write = missed.first()?.operation;
-        let sent = read.operation.invocation.index;
-        let newer = match self.kind {
-            ObjectKind::Counter => Vec::from_iter(
-                self.shown
-                    .iter()
-                    .filter(|(sum, _)| sum.as_i64() > read.value.as_i64())
-                    .map(|(_, it)| it),
-            ),
-            _ => missed.iter().filter_map(|write| self.shown.get(&*write.value)).collect(),
+    /// The reads that have missed a write of `state` since the nodes that lack it last showed it.
+    pub(crate) fn last_misses(&self, state: &FinalState<'a>) -> Vec<TimedOperation<'a>> {
+        let Some(object) = self.objects.get(&state.name) else { return Vec::new() };
+        let index = ReadIndex::new(self.kind, object);
+        // A sum does not tell which write it lacks.
+        let is_sum = matches!(self.kind, ObjectKind::Counter | ObjectKind::Accounts);
+        let is_lacking = |write: &&Access<'a>| {
+            is_sum || state.behind.iter().any(|it| it.write.invocation.index == write.sent())
         };
-        let arrives_later = match self.kind {
-            // Later increments raise the sum too, so only a read that lacks nothing shows the arrival.
-            ObjectKind::Counter => {
-                self.object.reads.last().is_some_and(|last| self.missed(last).is_empty())
-            }
-            _ => newer.iter().any(|(last, _)| *last > sent),
-        };
-        let by_node = newer.iter().filter_map(|(_, by_node)| by_node.get(&read.operation.node()));
-        // A compare-and-set may take another path than a read. A counter's `write` is only its latest increment.
-        let shown_by_node_at = by_node
-            .filter(|it| it.index < sent && it.f == read.operation.invocation.f)
-            .filter(|it| self.kind == ObjectKind::Counter || it.index > write.invocation.index)
-            .map(|it| it.time)
-            .min();
-        Some(BehindRead { read: read.operation, write, arrives_later, shown_by_node_at })
-    }
-}
-
-#[cfg(test)]
-pub(crate) mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    /// A history of operations that do not overlap, one per second. Each is `NODE F ARGUMENT`, followed
-    /// by a result if that differs from the argument, or by `?` if its outcome is unknown.
-    pub(crate) fn history(operations: &str) -> Vec<Event> {
-        let mut events = Vec::new();
-        for (process, operation) in operations.split("; ").enumerate() {
-            let words = Vec::from_iter(operation.split(' '));
-            let json =
-                |text: &str| serde_json::from_str::<serde_json::Value>(text).unwrap_or_default();
-            let outcome = if words.last() == Some(&"?") { "info" } else { "ok" };
-            let key = (!["put", "scan"].contains(&words[1])).then_some(0);
-            for (kind, value) in [("invoke", words[2]), (outcome, words[words.len() - 1])] {
-                let (index, time) = (events.len(), events.len() * 500_000_000);
-                let event = json!({"index": index, "time": time, "process": process, "type": kind,
-                    "f": words[1], "key": key, "value": json(value), "node": words[0]});
-                events.push(serde_json::from_value(event).unwrap());
-            }
-        }
-        events
-    }
-
-    /// For each read that is behind, whether the missed write arrives later.
-    fn behind(interface: Interface, operations: &str) -> Vec<bool> {
-        let events = history(operations);
-        let all = Visibility::of_interface(interface, &events).unwrap().behind_reads();
-        all.iter().map(|it| it.arrives_later).collect()
-    }
-
-    #[test]
-    fn a_register_read_is_behind_only_if_every_write_of_its_value_was_overwritten() {
-        let behind = |operations| behind(Interface::KeyValue, operations);
-        assert_eq!(behind("n1 write 1; n1 write 2; n2 read null 1; n2 read null 2"), [true]);
-        assert_eq!(
-            behind("n1 write 1; n1 cas [1,2]; n2 read null 1; n2 read null null"),
-            [false, false]
-        );
-        assert_eq!(behind("n1 write 1 ?; n1 read null 1; n1 write 2; n2 read null 1"), [false]);
-        for explained in [
-            "n1 write 1 ?; n1 write 2; n2 read null 1",
-            "n1 write 1; n1 write 2 ?; n2 read null 1",
-            "n1 write 1; n1 write 2; n1 write 1; n2 read null 1",
-            "n1 delete null ?; n1 write 1; n2 read null null",
-            "n1 write 1; n2 read null 7",
-        ] {
-            assert_eq!(behind(explained), [false; 0], "{explained}");
-        }
-    }
-
-    #[test]
-    fn each_kind_of_object_shows_late_and_missing_writes() {
-        let scan = |entries| format!(r#"n2 scan {{"prefix":"a"}} [{{"entries":[{entries}]}}]"#);
-        let (empty, full) = (scan(""), scan(r#"{"key":"ab","value":1}"#));
-        for (interface, write, old, new) in [
-            (Interface::Set, "n1 add 1", "n2 read null []", "n2 read null [1]"),
-            (Interface::Counter, "n1 add 2", "n2 read null 0", "n2 read null 2"),
-            (
-                Interface::Text,
-                r#"n1 write "1,"; n1 append "11,""#,
-                r#"n2 read null "1,""#,
-                r#"n2 read null "1,11,""#,
-            ),
-            (
-                Interface::ListAppend,
-                r#"n1 txn [["append",3,1]]"#,
-                r#"n2 txn [["r",3,[]]]"#,
-                r#"n2 txn [["r",3,[1]]]"#,
-            ),
-            (
-                Interface::ReadWrite,
-                r#"n1 txn [["w",3,1]]"#,
-                r#"n2 txn [["r",3,null]]"#,
-                r#"n2 txn [["r",3,1]]"#,
-            ),
-            (Interface::Watch, r#"n1 put ["ab",1]"#, &empty, &full),
-        ] {
-            assert_eq!(
-                behind(interface, &format!("{write}; {old}; {new}")),
-                [true],
-                "{interface:?}"
-            );
-            assert_eq!(
-                behind(interface, &format!("{write}; {new}; {old}")),
-                [false],
-                "{interface:?}"
-            );
-        }
+        let reads = object.reads.iter().rev().filter(|read| {
+            state.is_lost || state.behind.iter().any(|it| it.read.node() == read.operation.node())
+        });
+        let misses = reads.take_while(|read| index.missed(read).iter().any(is_lacking));
+        misses.map(|read| read.operation).collect()
     }
 }

@@ -1,6 +1,6 @@
 //! Transfers between accounts, and reads of all balances.
 
-use history::{Event, Value};
+use history::{Event, EventKind, Value};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -21,6 +21,8 @@ const MIX_STREAM: u64 = 1;
 #[derive(Debug)]
 pub struct BankGenerator {
     rng: ChaCha8Rng,
+    /// Whether it only reads until a read has succeeded.
+    awaits_balances: bool,
 }
 
 impl BankGenerator {
@@ -28,7 +30,7 @@ impl BankGenerator {
     pub fn new(options: &GeneratorOptions) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(options.seed);
         rng.set_stream(MIX_STREAM);
-        Self { rng }
+        Self { rng, awaits_balances: false }
     }
 }
 
@@ -38,7 +40,7 @@ fn read() -> Invocation {
 
 impl Generator for BankGenerator {
     fn next(&mut self, _worker: usize) -> Invocation {
-        if self.rng.random_range(0..100) < READ_PERCENT {
+        if self.awaits_balances || self.rng.random_range(0..100) < READ_PERCENT {
             return read();
         }
         let from = self.rng.random_range(0..ACCOUNTS);
@@ -49,7 +51,13 @@ impl Generator for BankGenerator {
         Invocation { f: "transfer", key: None, value: Value::Map(transfer.into()) }
     }
 
-    fn observe(&mut self, _worker: usize, _completion: &Event) {}
+    fn switch(&mut self, name: &str, is_on: bool) {
+        self.awaits_balances |= name == super::OPENING_READ && is_on;
+    }
+
+    fn observe(&mut self, _worker: usize, completion: &Event) {
+        self.awaits_balances &= completion.kind != EventKind::Ok;
+    }
 
     fn final_operations(&mut self, _worker: usize) -> Vec<Invocation> {
         vec![read()]

@@ -102,6 +102,15 @@ impl KeyGroups {
         }
     }
 
+    /// Moves the group whose range has this prefix, such as `3/`, to a new range at once.
+    pub(super) fn retire_range(&mut self, prefix: &Value) {
+        let has_it = |group: &KeyGroup| prefix.as_str() == Some(&format!("{}/", group.key));
+        if let Some(group) = self.groups.iter().position(has_it) {
+            self.groups[group].operations = OPERATIONS_PER_KEY;
+            self.use_key(group);
+        }
+    }
+
     /// A new key that belongs to no group, unless there have been too many.
     pub(super) fn lone_key(&mut self) -> Option<u64> {
         self.credit = self.credit.checked_sub(OPERATIONS_PER_LONE_KEY)?;

@@ -52,6 +52,14 @@ pub struct OptionalOperation {
     pub f: &'static str,
 }
 
+/// The switch with which `bank` reads the balances before its first transfer, because an earlier run may
+/// have changed them.
+#[doc(hidden)]
+pub const OPENING_READ: &str = "opening-read";
+/// The switch with which `watch` ends with scans of its ranges, which need no old revisions.
+#[doc(hidden)]
+pub const FINAL_SCANS: &str = "final-scans";
+
 /// Options of a generator.
 #[derive(Debug, Clone)]
 pub struct GeneratorOptions {
@@ -73,7 +81,8 @@ pub trait Generator: Send {
         true
     }
 
-    /// Turns one of the [optional operations](crate::workload::Workload::optional_operations) on or off.
+    /// Turns one of the [optional operations](crate::workload::Workload::optional_operations), or
+    /// [`OPENING_READ`] or [`FINAL_SCANS`], on or off.
     #[doc(hidden)]
     fn switch(&mut self, _name: &str, _is_on: bool) {}
 
@@ -85,7 +94,7 @@ pub trait Generator: Send {
     }
 
     /// Asks the generator to write `key` no more, because a read of it has missed an acknowledged write.
-    /// The final reads can then tell whether that write is lost or only late.
+    /// The final reads can then tell whether that write is lost or only late. The key of a range is its prefix.
     #[doc(hidden)]
     fn retire_key(&mut self, _key: &Value) {}
 

@@ -67,6 +67,10 @@ impl Generator for MultiRegisterGenerator {
         Invocation { f: "txn", key, value: Value::from(steps) }
     }
 
+    fn retire_key(&mut self, key: &Value) {
+        self.keys.retire(key);
+    }
+
     fn observe(&mut self, _worker: usize, _completion: &Event) {}
 
     /// Reads of all registers of each key.

@@ -149,10 +149,7 @@ impl Generator for RegisterGenerator {
     }
 
     fn retire_key(&mut self, key: &Value) {
-        // With repeated values, a read that seems to be behind may have seen a write that is still open.
-        if self.kind != Kind::FewValues {
-            self.keys.retire(key);
-        }
+        self.keys.retire(key);
     }
 
     fn observe(&mut self, worker: usize, completion: &Event) {

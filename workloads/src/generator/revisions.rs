@@ -15,7 +15,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::key_groups::KeyGroups;
-use super::watch::revision;
+use super::watch::{revision, whole_scan};
 use super::{Generator, GeneratorOptions, Invocation, OptionalOperation};
 
 /// The error with which a system refuses `compact`, `read-put` and `"at"`. They are not asked again.
@@ -100,7 +100,7 @@ impl RevisionsGenerator {
     }
 
     fn prefix(&self, worker: usize) -> String {
-        format!("{}/", self.ranges.group(worker))
+        format!("{}/", self.ranges.key(self.ranges.group(worker)))
     }
 
     fn pick<T: Copy, const COUNT: usize>(&mut self, all: [T; COUNT]) -> T {
@@ -203,6 +203,10 @@ impl Generator for RevisionsGenerator {
         }
     }
 
+    fn retire_key(&mut self, prefix: &Value) {
+        self.ranges.retire_range(prefix);
+    }
+
     fn observe(&mut self, worker: usize, completion: &Event) {
         let (watcher, told) = (&mut self.watchers[worker], revision(&completion.value));
         match (completion.f.as_str(), completion.kind) {
@@ -220,16 +224,14 @@ impl Generator for RevisionsGenerator {
         }
     }
 
-    /// A scan of the latest state.
+    /// A scan of the latest state, and a share of the retired ranges.
     fn final_operations(&mut self, worker: usize) -> Vec<Invocation> {
-        vec![self.scan(worker, None)]
+        let retired = self.ranges.final_keys(worker).skip(1).map(whole_scan);
+        let retired = Vec::from_iter(retired);
+        [self.scan(worker, None)].into_iter().chain(retired).collect()
     }
 
     fn current_reads(&mut self) -> Vec<Invocation> {
-        let whole = [("page", Some(100)), ("at", None)];
-        let workers = 0..self.watchers.len();
-        let mut scans = Vec::from_iter(workers.map(|worker| self.of_range("scan", worker, whole)));
-        scans.dedup();
-        scans
+        self.ranges.current().map(whole_scan).collect()
     }
 }

@@ -56,6 +56,10 @@ impl Generator for TextsGenerator {
         Invocation { f, key, value }
     }
 
+    fn retire_key(&mut self, key: &Value) {
+        self.keys.retire(key);
+    }
+
     fn observe(&mut self, _worker: usize, _completion: &Event) {}
 
     fn final_operations(&mut self, worker: usize) -> Vec<Invocation> {

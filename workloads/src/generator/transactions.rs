@@ -77,6 +77,13 @@ impl Generator for TransactionGenerator {
         Invocation { f: "txn", key: None, value: Value::from(steps) }
     }
 
+    fn retire_key(&mut self, key: &Value) {
+        if let Some(active) = self.active.iter_mut().find(|(it, _)| Some(*it) == key.as_u64()) {
+            *active = (self.next_key, 0);
+            self.next_key += 1;
+        }
+    }
+
     fn observe(&mut self, _worker: usize, _completion: &Event) {}
 
     /// Reads all keys, distributed over the workers.

@@ -38,6 +38,8 @@ pub struct WatchGenerator {
     first_changes: BTreeMap<u64, i64>,
     rng: ChaCha8Rng,
     last_value: u64,
+    /// See [`super::FINAL_SCANS`].
+    has_scans: bool,
 }
 
 impl WatchGenerator {
@@ -52,6 +54,7 @@ impl WatchGenerator {
             first_changes: BTreeMap::new(),
             rng,
             last_value: 0,
+            has_scans: false,
         }
     }
 
@@ -79,6 +82,13 @@ impl WatchGenerator {
 
 fn prefix(range: u64) -> String {
     format!("{range}/")
+}
+
+/// A scan of the latest state of a range, in one page.
+pub(super) fn whole_scan(range: u64) -> Invocation {
+    let fields = [("prefix", Value::from(prefix(range))), ("page", Value::from(100))];
+    let value = Value::Map(fields.map(|(name, value)| (Value::from(name), value)).into());
+    Invocation { f: "scan", key: None, value }
 }
 
 /// The last revision in the responses of a watch, or in the result of a write.
@@ -113,6 +123,14 @@ impl Generator for WatchGenerator {
         self.watch(range, from)
     }
 
+    fn switch(&mut self, name: &str, is_on: bool) {
+        self.has_scans |= name == super::FINAL_SCANS && is_on;
+    }
+
+    fn retire_key(&mut self, prefix: &Value) {
+        self.ranges.retire_range(prefix);
+    }
+
     fn observe(&mut self, worker: usize, completion: &Event) {
         if let Some(range) = self.changing[worker].take()
             && let Some(revision) = revision(&completion.value)
@@ -139,7 +157,12 @@ impl Generator for WatchGenerator {
         let mut watches = vec![self.watch(range, self.known[worker].map(|(_, last)| last + 1))];
         let share = self.first_changes.iter().rev().skip(worker).step_by(self.known.len());
         watches.extend(share.map(|(&range, &first)| self.watch(range, Some(first))));
+        watches.extend(self.ranges.final_keys(worker).filter(|_| self.has_scans).map(whole_scan));
         watches
+    }
+
+    fn current_reads(&mut self) -> Vec<Invocation> {
+        self.ranges.current().filter(|_| self.has_scans).map(whole_scan).collect()
     }
 }
 

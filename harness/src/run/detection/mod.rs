@@ -42,14 +42,14 @@ use workloads::checker::{Check, Verdict};
 use workloads::history::EventKind;
 
 pub(crate) use self::first_violation::fault_class_starts;
-pub(super) use self::wrong_data::loss_behind_stale_reads;
 
 use super::logs::crashes::OF_NODES;
 use super::logs::node_logs;
 use super::phases::test_commands;
 use crate::failure::{
-    AGREEMENT, AGREEMENT_PREFIX, ASSERTIONS, COMMANDS, CRASH, Failure, IMPOSSIBLE_RESULT, RECOVERY,
-    SPIN, START, Signature, TERMS, VANISHED_WRITE, is_history_check, title,
+    AGREEMENT, AGREEMENT_PREFIX, ASSERTIONS, COMMANDS, CRASH, DURABILITY, Failure,
+    IMPOSSIBLE_RESULT, RECOVERY, SPIN, START, Signature, TERMS, VANISHED_WRITE, is_history_check,
+    title,
 };
 use crate::run::phases::terms;
 
@@ -111,18 +111,14 @@ fn list(folder: &Path, results: &Results) -> Vec<Failure> {
     if let Ok(run) = RecordedRun::read(folder) {
         for part in promise::parts_of_run(folder, &run.info).unwrap_or_default() {
             let own = Vec::from_iter(invalid.extract_if(.., |check| {
-                is_history_check(&check.name) && combined::workload_of(check) == part.label()
+                (is_history_check(&check.name) || check.name == DURABILITY)
+                    && combined::workload_of(check) == part.label()
             }));
             if own.is_empty() {
                 continue;
             }
             let events = part.clients.events(&run.events);
-            for mut failure in wrong_data::classify(&own, &part, &events, &run) {
-                failure.violated_by = failure.proved_at().and_then(|time| {
-                    first_violation::violated_by(&part, &events, &run.faults, time)
-                });
-                all.push(failure);
-            }
+            all.extend(wrong_data::classify(&own, &part, &events, &run));
         }
         if invalid.iter().any(|check| check.name == COMMANDS) {
             all.extend(test_commands::failures(&run.events));

@@ -15,9 +15,9 @@ use report::recorded_run::RecordedRun;
 use workloads::checker::{Check, Verdict};
 use workloads::history::{Event, EventKind, Process};
 
-use super::wrong_data::WAITED_MIN;
 use super::{LINEARIZABLE, MEMORY_MAX, TIME_MAX};
 use crate::failure::is_history_check;
+use crate::run::judging::durability::WAITED_MIN;
 
 /// The verdict of a linearizability check that allows reads to be stale.
 pub(super) enum StaleReadVerdict {

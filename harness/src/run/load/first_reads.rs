@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use workloads::generator::Invocation;
-use workloads::history::EventKind;
+use workloads::history::{Event, EventKind, Value};
 
 /// Longest wait for the first success after a restart.
 pub(super) const START_TIMEOUT: Duration = Duration::from_secs(10);
@@ -45,22 +45,62 @@ impl FirstReads {
         self.open.insert(slot, read.clone());
     }
 
-    pub(super) fn completed(&mut self, slot: usize, outcome: EventKind, now: Duration) {
-        if let Some(read) = self.open.remove(&slot).filter(|_| outcome == EventKind::Ok) {
-            self.missing.retain(|missing| *missing != read);
-            self.deadline = now + SERVICE_TIMEOUT;
-        }
+    /// Returns the key of a first read that has found nothing. That key must not be written again, so that
+    /// the final reads can tell whether the nodes have lost it.
+    pub(super) fn completed(
+        &mut self,
+        slot: usize,
+        completion: &Event,
+        now: Duration,
+    ) -> Option<Value> {
+        let read = self.open.remove(&slot).filter(|_| completion.kind == EventKind::Ok)?;
+        self.missing.retain(|missing| *missing != read);
+        self.deadline = now + SERVICE_TIMEOUT;
+        let key = read.key.as_ref().or(read.value.get("prefix")).unwrap_or(&read.value[0][1]);
+        is_empty(&completion.value).then(|| key.clone())
+    }
+}
+
+/// Whether the result of a read, the steps of a transaction or the pages of a scan have no data.
+fn is_empty(result: &Value) -> bool {
+    let has_data = |part: &Value| {
+        let data = part.get("entries").unwrap_or(&part[2]);
+        data.as_list().map_or(!data.is_null(), |list| !list.is_empty())
+    };
+    match result.as_list() {
+        Some(parts) => !parts.iter().any(has_data),
+        None => result.is_null() || result.as_str() == Some(""),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use workloads::history::Value;
-
     use super::*;
 
     fn read(key: u64) -> Invocation {
         Invocation { f: "read", key: Some(Value::from(key)), value: Value::Null }
+    }
+
+    fn ended(outcome: &str, value: &str) -> Event {
+        let event = format!(
+            r#"{{"index":0,"time":0,"process":0,"type":"{outcome}","f":"read","value":{value}}}"#
+        );
+        serde_json::from_str(&event).unwrap()
+    }
+
+    #[test]
+    fn a_key_that_comes_back_empty_is_retired() {
+        let retired = |result| {
+            let mut reads = FirstReads::new(vec![read(1)], START_TIMEOUT);
+            begin(&mut reads, 0, Duration::ZERO);
+            reads.completed(0, &ended("ok", result), Duration::ZERO)
+        };
+        for empty in ["null", r#""""#, r#"[["r",1,null]]"#, r#"[{"entries":[]}]"#] {
+            assert_eq!(retired(empty), Some(Value::from(1)), "{empty}");
+        }
+        for full in ["0", r#"[["r",1,null],["r",2,5]]"#, r#"[{"entries":[{}]}]"#] {
+            assert_eq!(retired(full), None, "{full}");
+        }
     }
 
     fn begin(reads: &mut FirstReads, slot: usize, now: Duration) -> Option<Invocation> {
@@ -72,15 +112,15 @@ mod tests {
         let mut reads = FirstReads::new(vec![read(1), read(2)], START_TIMEOUT);
         let now = Duration::ZERO;
         // This operation began before the outage.
-        reads.completed(0, EventKind::Ok, now);
+        reads.completed(0, &ended("ok", "1"), now);
         assert_eq!(
             [begin(&mut reads, 0, now), begin(&mut reads, 1, now)],
             [Some(read(1)), Some(read(2))]
         );
-        reads.completed(0, EventKind::Fail, now);
-        reads.completed(1, EventKind::Ok, now);
+        reads.completed(0, &ended("fail", "1"), now);
+        reads.completed(1, &ended("ok", "1"), now);
         assert_eq!(begin(&mut reads, 1, now), Some(read(1)));
-        reads.completed(1, EventKind::Ok, now);
+        reads.completed(1, &ended("ok", "1"), now);
         assert_eq!(begin(&mut reads, 0, now), None);
     }
 
@@ -88,7 +128,7 @@ mod tests {
     fn a_key_that_cannot_be_read_holds_up_the_writes_only_for_a_while() {
         let mut reads = FirstReads::new(vec![read(1), read(2)], START_TIMEOUT);
         begin(&mut reads, 0, Duration::ZERO);
-        reads.completed(0, EventKind::Ok, Duration::ZERO);
+        reads.completed(0, &ended("ok", "1"), Duration::ZERO);
         assert_eq!(begin(&mut reads, 0, SERVICE_TIMEOUT / 2), Some(read(2)));
         assert_eq!(begin(&mut reads, 1, SERVICE_TIMEOUT), None);
     }

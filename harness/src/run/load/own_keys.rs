@@ -1,9 +1,12 @@
-//! Moves the keys of a workload to a range that no other workload of the run uses. Pure.
+//! Moves the keys of a workload to a range that no other workload of the run uses, and on a running
+//! cluster to a range that no earlier run has used.
 //!
 //! Keys stay integers, so clients need not know of it, and the history has the keys that they were
 //! given. Other keys are not moved, because only one workload has each kind of them: the accounts of
-//! `bank`, which lie below all ranges, and the texts of `hot-key` and `watch`.
+//! `bank`, which lie below all ranges, and the texts of `hot-key` and `watch`. On a running cluster
+//! those texts get a prefix.
 
+use systems::seed::stream;
 use workloads::generator::{Generator, Invocation};
 use workloads::history::{Event, Value};
 
@@ -11,14 +14,31 @@ use workloads::history::{Event, Value};
 /// `long-fork`, and small enough for clients that keep keys in 32 bits.
 const KEYS_MAX: u64 = 10_000_000;
 
+/// The size of the groups of `long-fork`.
+const GROUP: u64 = 8;
+
 /// Gives the generator of the workload at this position its own keys.
 pub(super) fn separate(generator: Box<dyn Generator>, position: usize) -> Box<dyn Generator> {
-    Box::new(Separated { generator, first: (position as u64 + 1) * KEYS_MAX })
+    Box::new(Separated {
+        generator,
+        first: (position as u64 + 1) * KEYS_MAX,
+        prefix: String::new(),
+    })
+}
+
+/// The same at a random place, which does not depend on the seed. Two runs with a thousand keys each
+/// overlap once in 500,000 times.
+pub(super) fn fresh(generator: Box<dyn Generator>, position: usize) -> Box<dyn Generator> {
+    let random = stream(jiff::Timestamp::now().as_nanosecond() as u64, "keys");
+    let first = (position as u64 + 1) * KEYS_MAX + random % (100 * KEYS_MAX) / GROUP * GROUP;
+    Box::new(Separated { generator, first, prefix: format!("{first}-") })
 }
 
 struct Separated {
     generator: Box<dyn Generator>,
     first: u64,
+    /// Goes before each key that is a text.
+    prefix: String,
 }
 
 impl Separated {
@@ -29,7 +49,25 @@ impl Separated {
                 let value = Value::list(steps.iter().map(|step| self.step(step)));
                 Invocation { f, key: None, value }
             }
-            (None, _) => Invocation { f, key: None, value },
+            (None, Some([key, rest @ ..]))
+                if matches!(f, "put" | "read-put") && key.as_str().is_some() =>
+            {
+                let value = Value::list([self.key(key)].into_iter().chain(rest.iter().cloned()));
+                Invocation { f, key: None, value }
+            }
+            (None, _) if f == "delete" && value.as_str().is_some() => {
+                Invocation { f, key: None, value: self.key(&value) }
+            }
+            (None, _) => {
+                let moved = |(name, it): &(Value, Value)| {
+                    (
+                        name.clone(),
+                        if name.as_str() == Some("prefix") { self.key(it) } else { it.clone() },
+                    )
+                };
+                let fields = value.as_map().map(|all| Value::Map(all.iter().map(moved).collect()));
+                Invocation { f, key: None, value: fields.unwrap_or(value) }
+            }
         }
     }
 
@@ -51,7 +89,18 @@ impl Separated {
     }
 
     fn key(&self, key: &Value) -> Value {
-        key.as_u64().map_or_else(|| key.clone(), |number| self.number(number).into())
+        match key.as_str() {
+            Some(text) => Value::from(format!("{}{text}", self.prefix)),
+            None => key.as_u64().map_or_else(|| key.clone(), |number| self.number(number).into()),
+        }
+    }
+
+    /// The key that the generator knows.
+    fn plain_key(&self, key: &Value) -> Value {
+        match key.as_str().and_then(|text| text.strip_prefix(&self.prefix)) {
+            Some(text) => Value::from(text),
+            None => key.as_u64().map_or_else(|| key.clone(), |it| (it - self.first).into()),
+        }
     }
 
     fn number(&self, number: u64) -> u64 {
@@ -75,15 +124,14 @@ impl Generator for Separated {
     }
 
     fn retire_key(&mut self, key: &Value) {
-        self.generator
-            .retire_key(&key.as_u64().map_or_else(|| key.clone(), |it| (it - self.first).into()));
+        self.generator.retire_key(&self.plain_key(key));
     }
 
     /// No generator looks at the keys of the steps in a result.
     fn observe(&mut self, worker: usize, completion: &Event) {
-        match completion.key.as_ref().and_then(Value::as_u64) {
+        match &completion.key {
             Some(key) => {
-                let key = Some((key - self.first).into());
+                let key = Some(self.plain_key(key));
                 self.generator.observe(worker, &Event { key, ..completion.clone() });
             }
             None => self.generator.observe(worker, completion),
@@ -119,5 +167,19 @@ mod tests {
             unmoved.extend(is_unmoved.then_some(workload.name));
         }
         assert_eq!(unmoved, ["hot-key", "bank", "unique-ids", "watch", "revisions"]);
+    }
+
+    #[test]
+    fn two_runs_on_a_running_cluster_share_no_key() {
+        let options = GeneratorOptions { concurrency: 6, keys: 1, seed: 1 };
+        for workload in WORKLOADS.iter().filter(|it| !["bank", "unique-ids"].contains(&it.name)) {
+            let [mut first, mut second] =
+                [(); 2].map(|()| fresh((workload.generator)(&options), 0));
+            for _ in 0..100 {
+                let operation = first.next(0);
+                let has_no_key = ["status", "compact"].contains(&operation.f);
+                assert!(operation != second.next(0) || has_no_key, "{operation:?}");
+            }
+        }
     }
 }

@@ -293,7 +293,9 @@ impl Scheduler {
         if state.failures >= FINAL_FAILURES_MAX {
             state.last.retain(|it| !source.effects.only_reads(it.f, &it.value));
         }
-        source.first_reads.completed(slot, completion.kind, now);
+        if let Some(key) = source.first_reads.completed(slot, completion, now) {
+            source.generator.retire_key(&key);
+        }
         source.generator.observe(worker - source.workers.start, completion);
         if let Some(((watch, sent), key)) =
             source.missed_writes.as_mut().zip(sent).zip(completion.key.as_ref())

@@ -4,8 +4,8 @@ use nemesis::plan::PlannedFault;
 use platform::NodeId;
 use systems::System;
 use systems::seed::stream;
-use workloads::generator::{Generator, GeneratorOptions};
-use workloads::workload::{Interface, Workload};
+use workloads::generator::{FINAL_SCANS, Generator, GeneratorOptions, OPENING_READ};
+use workloads::workload::{Interface, REVISIONS, Workload};
 
 use super::bursts::Bursts;
 use super::missed_writes::MissedWrites;
@@ -42,12 +42,21 @@ pub(in crate::run) fn scheduler(
         let mut generator = description.generator(part.workload, &options);
         spec.added_operations().for_each(|name| generator.switch(name, true));
         spec.left_out_operations().for_each(|name| generator.switch(name, false));
+        generator.switch(OPENING_READ, description.external.is_some());
+        // The client of a protocol serves `watch` and `revisions` with the same operations.
+        let can_scan = description.protocol().is_some()
+            && description.offered_workloads().iter().any(|it| it.name == REVISIONS.name);
+        generator.switch(FINAL_SCANS, can_scan && !spec.earlier_release);
         if spec.vary_load {
             let seed = stream(stream(run.seed, "variety"), part.workload.name);
             generator = variety::vary(generator, part.workload, effects.clone(), seed);
         }
-        if spec.rate_probe && combined::reason_to_run_alone(&description, part.workload).is_none() {
-            // State that outlives the probe, as in an external cluster, must not reach the keys of the run.
+        if needs_fresh_keys(run, part.workload) {
+            generator = own_keys::fresh(generator, position);
+        } else if spec.rate_probe
+            && combined::reason_to_run_alone(&description, part.workload).is_none()
+        {
+            // State that outlives the probe must not reach the keys of the run.
             generator = own_keys::separate(generator, run.parts.len() + position);
         } else if run.parts.len() > 1 {
             generator = own_keys::separate(generator, position);
@@ -68,7 +77,8 @@ pub(in crate::run) fn scheduler(
             .contains(&interface);
         if has_registers
             && part.workload.is_built_in()
-            && part.expectations().iter().any(|it| it.property == "linearizable")
+            // With repeated values, a read that seems to be behind may have seen a write that is still open.
+            && part.expectations().iter().any(|it| it.property == "linearizable" && it.model != "cas-register")
         {
             source.missed_writes = Some(MissedWrites::new(interface == Interface::KeyValue));
         }
@@ -89,6 +99,15 @@ pub(in crate::run) fn scheduler(
     scheduler
 }
 
+/// Whether the cluster may still have the keys of earlier runs, and the keys of the workload are known.
+fn needs_fresh_keys(run: &ResolvedRun, workload: &Workload) -> bool {
+    let description = run.description();
+    description.external.is_some()
+        && !description.has_own_load()
+        && !description.has_one_object(workload.name)
+        && !combined::is_added(workload)
+}
+
 /// Drops the operations that `--without-operations` names from the generator of a run's first workload.
 pub(crate) fn leave_out(
     mut generator: Box<dyn Generator>,
@@ -96,6 +115,9 @@ pub(crate) fn leave_out(
 ) -> Box<dyn Generator> {
     let left_out = Vec::from_iter(run.spec.left_out_operations().map(str::to_owned));
     left_out.iter().for_each(|name| generator.switch(name, false));
+    if needs_fresh_keys(run, run.first().workload) {
+        generator = own_keys::fresh(generator, 0);
+    }
     let effects = run.description().effects(run.first().workload.name).clone();
     read_only::limit(generator, effects, vec![false; run.concurrency], Default::default(), left_out)
 }

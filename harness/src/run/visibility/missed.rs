@@ -1,0 +1,129 @@
+//! Finds the writes that one read misses, and whether they appear later.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use workloads::history::{Event, Value};
+
+use super::accesses::elements;
+use super::{Access, BehindRead, ObjectHistory, ObjectKind, accounts};
+
+/// Looks up when the writes of one object took effect, and when its reads have shown each value.
+pub(super) struct ReadIndex<'o, 'a> {
+    kind: ObjectKind,
+    object: &'o ObjectHistory<'a>,
+    /// For each value or element, the index of the last event that invoked a read which returned it, and
+    /// for each node the completion of the first such read.
+    shown: BTreeMap<&'o Value, (u64, BTreeMap<Option<&'a str>, &'a Event>)>,
+    /// Each write, with the index of the first event that proves its effect.
+    writes: Vec<(&'o Access<'a>, u64)>,
+    /// The last read through each node.
+    last_reads: BTreeMap<Option<&'a str>, &'o Access<'a>>,
+}
+
+impl<'o, 'a> ReadIndex<'o, 'a> {
+    pub(super) fn new(kind: ObjectKind, object: &'o ObjectHistory<'a>) -> ReadIndex<'o, 'a> {
+        let mut shown: BTreeMap<_, (u64, BTreeMap<_, &Event>)> = BTreeMap::new();
+        for Access { operation, value } in &object.reads {
+            let values = match kind {
+                ObjectKind::Collection => elements(value),
+                ObjectKind::Register | ObjectKind::Counter => std::slice::from_ref(value),
+                ObjectKind::Accounts | ObjectKind::Messages => &[],
+            };
+            for (value, completion) in values.iter().zip(operation.completion.into_iter().cycle()) {
+                let (last, by_node) = shown.entry(value).or_default();
+                *last = operation.invocation.index;
+                by_node.entry(operation.node()).or_insert(completion);
+            }
+        }
+        let mut counts = BTreeMap::from([(&Value::Null, 1)]);
+        object.writes.iter().for_each(|write| *counts.entry(&write.value).or_default() += 1);
+        let with_proof = |write: &'o Access<'a>| {
+            let is_unique = kind != ObjectKind::Counter && counts[&write.value] == 1;
+            let reads = shown.get(&write.value).filter(|_| is_unique).into_iter();
+            let reads = reads.flat_map(|(_, by_node)| by_node.values().map(|it| it.index));
+            (write, reads.chain(write.acknowledged()).min().unwrap_or(u64::MAX))
+        };
+        let writes = object.writes.iter().map(with_proof).collect();
+        let last_reads = object.reads.iter().map(|read| (read.operation.node(), read)).collect();
+        ReadIndex { kind, object, shown, writes, last_reads }
+    }
+
+    /// The writes that had taken effect before `read` was sent, and that `read` does not reflect if writes
+    /// keep their real-time order. For a sum, the latest of the writes stands for whichever is missing.
+    pub(super) fn missed(&self, read: &Access<'a>) -> Vec<&'o Access<'a>> {
+        let before = self.writes.iter().filter(|(_, proof)| *proof < read.sent()).map(|it| it.0);
+        match self.kind {
+            ObjectKind::Collection | ObjectKind::Messages => {
+                let listed = BTreeSet::from_iter(elements(&read.value));
+                let lists_missing = self.kind == ObjectKind::Messages;
+                before.filter(|write| listed.contains(&write.value) == lists_missing).collect()
+            }
+            ObjectKind::Counter => {
+                let sum: i64 = before.clone().filter_map(|write| write.value.as_i64()).sum();
+                before.rev().take(1).filter(|_| read.value.as_i64().unwrap_or(0) < sum).collect()
+            }
+            ObjectKind::Accounts => before
+                .rev()
+                .take(1)
+                .filter(|_| accounts::lack_a_transfer(self.object, read))
+                .collect(),
+            ObjectKind::Register => {
+                // An empty register may be in its initial state. A value that nobody wrote is another anomaly.
+                let proofs = self.sources(read).map(|(_, proof)| *proof);
+                let settled = proofs.chain(read.value.is_null().then_some(0)).max();
+                let is_newer = |write: &Access<'a>| settled.is_some_and(|it| write.sent() >= it);
+                before.filter(|write| is_newer(write) && write.value != read.value).collect()
+            }
+        }
+    }
+
+    /// The writes whose value a read of a register may have returned.
+    fn sources(&self, read: &Access<'a>) -> impl Iterator<Item = &(&'o Access<'a>, u64)> {
+        let writes = self.writes.iter();
+        writes.filter(|(it, _)| it.value == read.value && Some(it.sent()) < read.acknowledged())
+    }
+
+    /// Whether `write` must follow the value that `read` returned, even if writes need not keep their
+    /// real-time order: that value is the initial one, or the writer had written or read it.
+    pub(super) fn must_follow(&self, write: &Access<'a>, read: &Access<'a>) -> bool {
+        let is_known = |it: &Access<'a>| {
+            it.operation.process == write.operation.process && it.sent() <= write.sent()
+        };
+        let was_read = self.sources(read).count() == 1
+            && !read.value.is_null()
+            && self.object.reads.iter().any(|it| it.value == read.value && is_known(it));
+        self.kind != ObjectKind::Register
+            || was_read
+            || self.sources(read).all(|(source, _)| is_known(source))
+    }
+
+    pub(super) fn behind(&self, read: &Access<'a>) -> Option<BehindRead<'a>> {
+        let missed = self.missed(read);
+        let write = *missed.first()?;
+        let node = read.operation.node();
+        let still_missed = self.missed(self.last_reads.get(&node)?);
+        let is_counter = self.kind == ObjectKind::Counter;
+        let newer = if is_counter {
+            let sums = self.shown.iter().filter(|(sum, _)| sum.as_i64() > read.value.as_i64());
+            Vec::from_iter(sums.map(|(_, it)| it))
+        } else {
+            missed.iter().filter_map(|write| self.shown.get(&write.value)).collect()
+        };
+        let arrives_later = match self.kind {
+            // Later writes change a sum too, so only a read that lacks nothing shows the arrival.
+            ObjectKind::Counter | ObjectKind::Accounts => still_missed.is_empty(),
+            _ => {
+                newer.iter().any(|(last, _)| *last > read.sent())
+                    && still_missed.iter().all(|it| it.sent() != write.sent())
+            }
+        };
+        // A compare-and-set may take another path than a read. A counter's `write` is only its latest increment.
+        let shown_by_node_at = (newer.iter().filter_map(|(_, by_node)| by_node.get(&node)))
+            .filter(|it| it.index < read.sent() && it.f == read.operation.invocation.f)
+            .filter(|it| is_counter || it.index > write.sent())
+            .map(|it| it.time)
+            .min();
+        let (read, write) = (read.operation, write.operation);
+        Some(BehindRead { read, write, arrives_later, shown_by_node_at })
+    }
+}
