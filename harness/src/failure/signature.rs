@@ -146,7 +146,7 @@ impl Signature {
         let is_loss = self.is_loss() || self.has_anomaly(&[NOT_LINEARIZABLE]);
         self.names(seen)
             || is_loss
-                && seen.has_anomaly(&[VANISHED_WRITE, WENT_BACK, REPLICA_BEHIND, POSSIBLE_LOSS])
+                && seen.has_anomaly(&[VANISHED_WRITE, WENT_BACK, REPLICA_BEHIND])
                 && self.names(&Signature { anomaly: self.anomaly.clone(), ..seen.clone() })
     }
 

@@ -84,7 +84,10 @@ impl<'a> Durability<'a> {
             return check;
         }
         let writes = |states: &[FinalState<'_>]| {
-            words::counted(states.iter().map(|it| it.writes as u64).sum::<u64>(), "acknowledged write")
+            words::counted(
+                states.iter().map(|it| it.writes as u64).sum::<u64>(),
+                "acknowledged write",
+            )
         };
         let reason = match self.undecided.iter().find_map(|it| it.behind.first()) {
             Some(behind) => format!(
