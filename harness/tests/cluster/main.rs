@@ -30,6 +30,7 @@ mod defaults;
 mod described;
 mod disk_bugs;
 mod doctor;
+mod durability;
 mod ended;
 mod episodes;
 mod events;
@@ -106,6 +107,7 @@ fn tests() -> Vec<test_runner::Test> {
         one_finding_per_defect::tests(),
         one_judge::tests(),
         interrupted::tests(),
+        durability::tests(),
         ended::tests(),
         held::tests(),
         answers::tests(),

@@ -184,7 +184,7 @@ fn ext4_writes_a_file_before_it_replaces_another() {
 
 #[test]
 fn ext4_writes_a_truncated_file_after_it_is_closed() {
-    for (is_closed, expected) in [(false, "log="), (true, "log=n*1")] {
+    for (is_closed, expected) in [(false, "log= other="), (true, "log=n*1 other=")] {
         let rewrite = |disk: &mut Disk| {
             disk.write("log", 0, b"oo");
             disk.sync("log");
@@ -194,10 +194,11 @@ fn ext4_writes_a_truncated_file_after_it_is_closed() {
             if is_closed {
                 disk.tree.note_closed(inode.number);
             }
+            disk.write("other", 0, b"");
             disk.sync(".");
         };
         assert_eq!(least(Ext4, rewrite), expected);
-        assert_eq!(least(Posix, rewrite), "log=o*2");
+        assert_eq!(least(Posix, rewrite), "log=o*2 other=");
     }
 }
 

@@ -42,6 +42,12 @@ impl Model {
         self.flushes.insert(number, self.files[&number].len() - 1);
     }
 
+    /// Whether the content or a name of a file is not durable.
+    fn has_changed(&self, number: u64) -> bool {
+        let own = |state: usize| self.names[state].iter().filter(move |(_, it)| **it == number);
+        self.files[&number].len() > 1 || (1..self.names.len()).any(|state| own(state).ne(own(0)))
+    }
+
     fn commit(&mut self) {
         self.names.drain(..self.names.len() - 1);
         for (number, steps) in std::mem::take(&mut self.flushes) {
@@ -160,13 +166,17 @@ fn one_operation(tree: &mut Tree, model: &mut Model, rng: &mut ChaCha8Rng) {
         10 => {
             let moment = tree.now();
             tree.sync(number, moment);
-            model.flush(number);
-            model.commit();
+            if model.has_changed(number) {
+                model.flush(number);
+                model.commit();
+            }
         }
         _ => {
             let moment = tree.now();
             tree.sync(ROOT, moment);
-            model.commit();
+            if model.names.len() > 1 {
+                model.commit();
+            }
         }
     }
 }

@@ -96,6 +96,8 @@ pub(super) fn classify(
     named.extend(undecided.flat_map(|check| of_check(check, workload)));
     again.retain(|check| check.verdict == Verdict::Invalid);
     all.extend(of_checkers(&Vec::from_iter(&again), part, &rest, run));
+    // A bank, a log or a watched range cannot be left out, so its reads still miss the known writes.
+    all.retain(|it| !(it.signature.may_be_loss() && rest == events));
     all.extend(named.into_iter().chain(unwritten::find(part, events, name)));
     let late = old_reads(&behind, name, part, &run.faults).into_iter();
     all.extend(late.filter(|it| it.signature.is_old_read() && forbids_stale_reads(part)));

@@ -113,7 +113,11 @@ fn only_evidence_decides() {
         ),
         // Without real-time order an older write may win, unless the later writer knew it.
         ("session", "n1 write 1; n2 write 2; n1 read null 1; n2 read null 1".to_owned(), "Valid"),
-        ("session", "n1 write 1; n1 write 2; n2 read null 1".to_owned(), LOST_WRITE),
+        (
+            "session",
+            "n1 write 1; n1 write 2; n2 read null 1; n1 read null 1".to_owned(),
+            LOST_WRITE,
+        ),
         (
             "session",
             "n1 write 1; n2 read null 1; n2 write 2; n1 read null 1".to_owned(),
@@ -150,7 +154,8 @@ fn only_evidence_decides() {
         ),
     ] {
         let part = part(workload, ReadMode::Linearizable);
-        assert_eq!(judged(&part, &operations, &recovered_after(0)), expected, "{operations}");
+        let facts = RunFacts { recovery_limit: 0, ..recovered_after(0) };
+        assert_eq!(judged(&part, &operations, &facts), expected, "{operations}");
     }
 }
 
