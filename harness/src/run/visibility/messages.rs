@@ -43,8 +43,14 @@ struct Message<'a> {
     operation: TimedOperation<'a>,
     value: &'a Value,
     position: Option<i64>,
-    /// Whether a write that was sent after its acknowledgement was given its position again.
-    is_replaced: bool,
+    /// The index of a write that was sent after its acknowledgement, and was given its position again.
+    replaced: Option<u64>,
+}
+
+impl Message<'_> {
+    fn is_replaced_before(&self, read: &TimedOperation<'_>) -> bool {
+        self.replaced.is_some_and(|index| index < read.invocation.index)
+    }
 }
 
 /// The acknowledged operations with the function `f`. `parts` gives the message and its position from an
@@ -60,11 +66,11 @@ fn messages<'a>(
         let Some(result) = result(&operation) else { continue };
         let (value, position) = parts(&operation.invocation.value, result);
         last_sent.extend(position.map(|position| (position, operation.invocation.index)));
-        all.push(Message { operation, value, position, is_replaced: false });
+        all.push(Message { operation, value, position, replaced: None });
     }
     for message in &mut all {
         let last = message.position.and_then(|position| last_sent.get(&position)).copied();
-        message.is_replaced = last > message.operation.completion.map(|it| it.index);
+        message.replaced = last.filter(|_| last > message.operation.completion.map(|it| it.index));
     }
     all
 }
@@ -83,8 +89,9 @@ impl<'a> ObjectHistory<'a> {
         reached: i64,
     ) {
         self.request = Some(read.invocation);
-        let is_passed =
-            |it: &&&Message<'a>| it.is_replaced || it.position.unwrap_or(i64::MAX) <= reached;
+        let is_passed = |it: &&&Message<'a>| {
+            it.is_replaced_before(&read) || it.position.unwrap_or(i64::MAX) <= reached
+        };
         let lacking =
             Vec::from_iter(undelivered.iter().filter(is_passed).map(|it| it.value.clone()));
         if read.outcome() == EventKind::Ok && lacking.is_empty() == undelivered.is_empty() {
@@ -123,12 +130,16 @@ fn log<'a>(operations: &[TimedOperation<'a>]) -> ObjectHistory<'a> {
         let message = &argument[0][2];
         (message, offsets.get(message).copied().unwrap_or(result[0][2][0].as_i64()))
     });
-    let left =
-        Vec::from_iter(sent.iter().filter(|it| it.is_replaced || !offsets.contains_key(it.value)));
     let mut log = ObjectHistory::of_messages(&sent);
     for poll in polls {
         let last = polled(poll).filter_map(|(_, offset)| offset).max();
-        log.add_delivery(*poll, &left, last.unwrap_or(i64::MAX));
+        let is_left =
+            |it: &&Message<'a>| it.is_replaced_before(poll) || !offsets.contains_key(it.value);
+        log.add_delivery(
+            *poll,
+            &Vec::from_iter(sent.iter().filter(is_left)),
+            last.unwrap_or(i64::MAX),
+        );
     }
     log
 }
