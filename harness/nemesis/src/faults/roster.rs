@@ -41,6 +41,9 @@ impl Roster {
         taken: &[NodeId],
     ) -> Result<Roster, String> {
         let roster = Roster::read(context.control.as_ref())?;
+        if let Some(node) = taken.iter().find(|node| roster.groups_of(**node).is_empty()) {
+            return Err(format!("{node} is a member of no group"));
+        }
         let held = context.held();
         let stays = |node: &&NodeId| !taken.contains(node) && !held.contains(node);
         for (group, members) in &roster.0 {
