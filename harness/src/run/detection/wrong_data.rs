@@ -6,7 +6,7 @@
 //! | anomaly | evidence |
 //! |---|---|
 //! | `lost-write`, `replica-behind` | in the end no node, or not every node, shows an acknowledged write |
-//! | `stale-read` | a read missed a write, and its node caught up |
+//! | `stale-read` | a read missed a write that a later read shows, and its node does not stay behind |
 //! | `went-back` | as `stale-read`, but the node had shown the write before a restart |
 //! | `possible-loss` | a read missed a write, and no later read tells whether that write was late or lost |
 //! | `impossible-result` | the history is not linearizable even if reads may return old values |
