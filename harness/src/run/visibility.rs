@@ -124,7 +124,7 @@ pub(crate) struct BehindRead<'a> {
     pub(crate) read: TimedOperation<'a>,
     /// The earliest write that `read` has missed.
     pub(crate) write: TimedOperation<'a>,
-    /// Whether a later read shows a missed write, and the node of `read` does not stay behind.
+    /// Whether a read that was sent later shows a missed write.
     pub(crate) arrives_later: bool,
     /// The time at which the node of `read` had first returned a missed write itself, if it had.
     pub(crate) shown_by_node_at: Option<u64>,

@@ -307,8 +307,8 @@ fn a_later_fault_excuses_no_loss() {
     fs::write(folder.join("adapter.toml"), project.read("adapter.toml") + documented)
         .expect("it is our file");
     fs::write(folder.join("suite.toml"), suite).expect("it is our folder");
-    // The exit code is 2, because no valid run is left.
-    let excused = project.expect(2, "suite suite.toml --seed 1", &[]);
+    // The key that the clients use after the loss is checked, so the run counts.
+    let excused = project.expect(0, "suite suite.toml --seed 1", &[]);
     assert_has(&excused.stdout, &["1 accepted"]);
     assert_has(&excused.stderr, &["\ninvalid ", "accepted: Documented: A restart loses all"]);
 

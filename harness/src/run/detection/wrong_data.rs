@@ -6,7 +6,7 @@
 //! | anomaly | evidence |
 //! |---|---|
 //! | `lost-write`, `replica-behind` | in the end no node, or not every node, shows an acknowledged write |
-//! | `stale-read` | a read missed a write that a later read shows, and its node does not stay behind |
+//! | `stale-read` | a read missed a write that arrived later |
 //! | `went-back` | as `stale-read`, but the node had shown the write before a restart |
 //! | `possible-loss` | a read missed a write, and no later read tells whether that write was late or lost |
 //! | `impossible-result` | the history is not linearizable even if reads may return old values |
@@ -24,8 +24,8 @@ use workloads::history::{Event, Value};
 use super::stale_reads::{self, StaleReadVerdict, last_restart};
 use super::{LINEARIZABLE, MEMORY_MAX, TIME_MAX, failure, first_violation, of_check, unwritten};
 use crate::failure::{
-    COUNTER_TOO_LOW, DURABILITY, Failure, LOST_WRITE, POSSIBLE_LOSS, STALE_READ, VANISHED_WRITE,
-    WENT_BACK,
+    COUNTER_TOO_LOW, DURABILITY, Failure, LOST_WRITE, POSSIBLE_LOSS, REPLICA_BEHIND, STALE_READ,
+    VANISHED_WRITE, WENT_BACK,
 };
 use crate::run::judging::durability::{Durability, example};
 use crate::run::visibility::{
@@ -58,9 +58,13 @@ pub(super) fn classify(
     // Accepted findings know a loss by the property that it violates.
     let name =
         real_time_property(part).map_or(DURABILITY, |it| invalid.first().map_or(it, |it| &it.name));
-    let behind = visibility.behind_reads();
+    // A read is only stale if the write that it missed arrives for good.
+    let missing = durability.lost.iter().chain(&durability.behind).flat_map(|it| &it.behind);
+    let missing = BTreeSet::from_iter(missing.map(|it| it.write.invocation.index));
+    let mut late = visibility.behind_reads();
     let lagging =
-        BTreeSet::from_iter(behind.iter().filter(|it| it.arrives_later).map(|it| it.read.node()));
+        BTreeSet::from_iter(late.iter().filter(|it| it.arrives_later).map(|it| it.read.node()));
+    late.retain(|it| it.arrives_later && !missing.contains(&it.write.invocation.index));
     let mut all = Vec::new();
     for (check, states) in durability.missing() {
         let anomaly = match check.anomalies[0].kind.as_str() {
@@ -78,8 +82,10 @@ pub(super) fn classify(
         }
         // A fault that began after the first sign cannot be the cause. A node that lags gives no sign.
         let misses = states.iter().flat_map(|state| visibility.last_misses(state));
-        found.first_sign =
-            misses.filter(|it| !lagging.contains(&it.node())).filter_map(|it| it.end()).min();
+        found.first_sign = misses
+            .filter(|it| anomaly == REPLICA_BEHIND || !lagging.contains(&it.node()))
+            .filter_map(|it| it.end())
+            .min();
         all.push(found);
     }
     let rest = without_keys(events, &keys);
@@ -99,8 +105,9 @@ pub(super) fn classify(
     // A bank, a log or a watched range cannot be left out, so its reads still miss the known writes.
     all.retain(|it| !(it.signature.may_be_loss() && rest == events));
     all.extend(named.into_iter().chain(unwritten::find(part, events, name)));
-    let late = old_reads(&behind, name, part, &run.faults).into_iter();
-    all.extend(late.filter(|it| it.signature.is_old_read() && forbids_stale_reads(part)));
+    if forbids_stale_reads(part) {
+        all.extend(old_reads(&late, name, part, &run.faults));
+    }
     all
 }
 

@@ -16,8 +16,6 @@ pub(super) struct ReadIndex<'o, 'a> {
     shown: BTreeMap<&'o Value, (u64, BTreeMap<Option<&'a str>, &'a Event>)>,
     /// Each write, with the index of the first event that proves its effect.
     writes: Vec<(&'o Access<'a>, u64)>,
-    /// The last read through each node, the latest first.
-    last_reads: Vec<&'o Access<'a>>,
 }
 
 impl<'o, 'a> ReadIndex<'o, 'a> {
@@ -44,10 +42,7 @@ impl<'o, 'a> ReadIndex<'o, 'a> {
             (write, reads.chain(write.acknowledged()).min().unwrap_or(u64::MAX))
         };
         let writes = object.writes.iter().map(with_proof).collect();
-        let mut nodes = BTreeSet::new();
-        let last_reads =
-            object.reads.iter().rev().filter(|it| nodes.insert(it.operation.node())).collect();
-        ReadIndex { kind, object, shown, writes, last_reads }
+        ReadIndex { kind, object, shown, writes }
     }
 
     /// The writes that had taken effect before `read` was sent, and that `read` does not reflect if writes
@@ -103,8 +98,6 @@ impl<'o, 'a> ReadIndex<'o, 'a> {
         let missed = self.missed(read);
         let write = *missed.first()?;
         let node = read.operation.node();
-        let still_misses =
-            |last: &&&Access<'a>| self.missed(last).iter().any(|it| it.sent() == write.sent());
         let is_counter = self.kind == ObjectKind::Counter;
         let newer = if is_counter {
             let sums = self.shown.iter().filter(|(sum, _)| sum.as_i64() > read.value.as_i64());
@@ -115,17 +108,9 @@ impl<'o, 'a> ReadIndex<'o, 'a> {
         let arrives_later = match self.kind {
             // Later writes change a sum too, so only a read that lacks nothing shows the arrival.
             ObjectKind::Counter | ObjectKind::Accounts => {
-                self.missed(self.last_reads.first()?).is_empty()
+                self.missed(self.object.reads.last()?).is_empty()
             }
-            // A node that was not asked again, such as a former leader, may have caught up.
-            _ => {
-                newer.iter().any(|(last, _)| *last > read.sent())
-                    && self
-                        .last_reads
-                        .iter()
-                        .take_while(still_misses)
-                        .all(|it| it.operation.node() != node)
-            }
+            _ => newer.iter().any(|(last, _)| *last > read.sent()),
         };
         // A compare-and-set may take another path than a read. A counter's `write` is only its latest increment.
         let shown_by_node_at = (newer.iter().filter_map(|(_, by_node)| by_node.get(&node)))

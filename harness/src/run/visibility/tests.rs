@@ -87,13 +87,3 @@ fn each_kind_of_object_shows_late_and_missing_writes() {
         assert_eq!(behind(interface, &format!("{write}; {new}; {old}")), [false], "{interface:?}");
     }
 }
-
-#[test]
-fn a_write_arrives_late_unless_the_node_that_missed_it_stays_behind() {
-    let behind = |operations| behind(Interface::Register, operations);
-    assert_eq!(behind("n1 write 1; n2 read null null; n1 read null 1"), [true]);
-    assert_eq!(
-        behind("n1 write 1; n2 read null null; n1 read null 1; n2 read null null"),
-        [false; 2]
-    );
-}

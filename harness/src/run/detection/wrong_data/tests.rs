@@ -63,6 +63,16 @@ fn an_element_that_one_node_has_is_not_lost() {
 }
 
 #[test]
+fn a_read_is_stale_unless_its_node_is_seen_to_stay_behind() {
+    let found = |after| signatures(register(), "n1 write 1; n2 read null null", after);
+    assert_eq!(found("n1 read null 1"), "linearizable: stale-read");
+    assert_eq!(
+        found("n1 read null 1; n2 read null null; n1 read null 1"),
+        "linearizable: replica-behind"
+    );
+}
+
+#[test]
 fn a_loss_hides_no_defect_on_another_key() {
     let before = "n1 write 1; n1@1 write 2; n1@1 cas [7,3]";
     let found = signatures(register(), before, &format!("{EMPTY}; n1@1 read null 3"));

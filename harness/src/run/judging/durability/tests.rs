@@ -133,7 +133,7 @@ fn only_evidence_decides() {
         ("bank", format!("{transfer}; {transfer} ?; n1 {}", bank(4, 16)), "Valid"),
         ("bank", format!("{transfer}; {transfer} ?; n1 {}", bank(10, 10)), LOST_WRITE),
         ("bank", format!("n1 {}; {transfer}; n1 {}", bank(15, 5), bank(12, 8)), "Valid"),
-        ("bank", format!("{transfer}; {transfer}; n1 read null {{}}"), LOST_WRITE),
+        ("bank", format!("{transfer}; {transfer}; n1 read null {{\"0\":null}}"), LOST_WRITE),
         ("bank", format!("{transfer}; {transfer}; n1 {}", bank(4, 13)), "Unknown"),
         (
             "log",
