@@ -3,6 +3,7 @@
 //! Every line of every node passes through here. This is a crate of its own so that development
 //! builds can optimise it: unoptimised searches in text are more than ten times slower.
 
+pub mod entries;
 pub mod fatal_lines;
 mod log_colours;
 pub mod log_level;
@@ -10,3 +11,4 @@ pub mod log_lines;
 pub mod log_text;
 #[doc(hidden)]
 pub mod pattern;
+mod tracebacks;

@@ -26,6 +26,9 @@ pub fn log_level(line: &str) -> Option<LogLevel> {
     let line = &*without_colours(line);
     if line.starts_with('{') {
         let fields: serde_json::Value = serde_json::from_str(line).ok()?;
+        if let Some(number) = fields["level"].as_u64() {
+            return by_number(number);
+        }
         let name = without_colours(LEVEL_FIELDS.iter().find_map(|field| fields[field].as_str())?);
         return by_letter(&name).or_else(|| by_name(&name.to_ascii_uppercase()));
     }
@@ -47,18 +50,23 @@ fn by_word(line: &str) -> Option<LogLevel> {
             return None;
         }
         let is_marked = before.trim_end_matches('"').ends_with("level=")
-            || (before.ends_with('[') && after.starts_with(']'));
+            || (before.ends_with('[') && after.trim_start().starts_with(']'));
         match if is_marked { by_name(&word.to_ascii_uppercase()) } else { by_name(word) } {
             None => {}
             Some(_) if is_prose(before) => return None,
-            // PostgreSQL ends only a session in this way.
-            Some(LogLevel::Fatal) if word == "FATAL" && after.starts_with(":  ") => {
-                return Some(LogLevel::Error);
+            // PostgreSQL refuses a client's statement or session in this way.
+            Some(_) if ["ERROR", "FATAL"].contains(&word) && is_after_level_of_postgres(after) => {
+                return Some(LogLevel::Warn);
             }
             level => return level,
         }
     }
     None
+}
+
+/// PostgreSQL writes a colon and exactly two spaces after a level.
+fn is_after_level_of_postgres(text: &str) -> bool {
+    text.strip_prefix(":  ").is_some_and(|message| !message.starts_with(' '))
 }
 
 /// Whether this start of a line is a sentence, and not a time with the name of a thread or logger.
@@ -79,6 +87,17 @@ fn by_name(name: &str) -> Option<LogLevel> {
         "TRAC" | "DEBU" => Some(LogLevel::Info),
         "ERRO" => Some(LogLevel::Error),
         "FATA" | "PANI" => Some(LogLevel::Fatal),
+        _ => None,
+    }
+}
+
+/// The levels of pino and Bunyan.
+fn by_number(number: u64) -> Option<LogLevel> {
+    match number {
+        10..40 => Some(LogLevel::Info),
+        40..50 => Some(LogLevel::Warn),
+        50..60 => Some(LogLevel::Error),
+        60 => Some(LogLevel::Fatal),
         _ => None,
     }
 }
@@ -112,7 +131,13 @@ mod tests {
             ("F1122 13:05:01.660 7 raft.cc:12] Check failed: a == b", Some(Fatal)),
             ("[7] 2026/11/22 13:05:01.66 [ERR] no route", Some(Error)),
             ("2026-11-22 13:05:01 [error] <0.7.0> closing", Some(Error)),
-            ("2026-11-22 13:05:01.660 UTC FATAL:  the database system is starting up", Some(Error)),
+            ("2026-11-22 13:05:01.660 UTC FATAL:  the database system is starting up", Some(Warn)),
+            ("2026-11-22 13:05:01.660 UTC ERROR:  could not serialize access", Some(Warn)),
+            ("ERROR:    Exception in ASGI application", Some(Error)),
+            ("2026-11-22T13:05:01.1Z [ERROR] locks: missing lock", Some(Error)),
+            (r#"{"level":60,"msg":"no wal"}"#, Some(Fatal)),
+            (r#"{"level":50,"msg":"no peer"}"#, Some(Error)),
+            (r#"{"level":30,"msg":"FATAL"}"#, Some(Info)),
             ("2026-11-22 13:05:01.660 UTC PANIC:  could not write", Some(Fatal)),
             ("13:05:01 the peer answered FATAL", None),
             ("wrote CRITICAL", None),

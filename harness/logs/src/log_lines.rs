@@ -9,6 +9,8 @@ use crate::log_colours::without_colours;
 /// Number of bytes that are kept of each end of a long line. Its start has the level, and a program
 /// that crashes in the middle of a line writes its message to the end.
 const KEPT: usize = 128 << 10;
+/// The same for readers that compare whole lines.
+const KEPT_OF_LONG: usize = 16 << 20;
 /// Stands for the middle of a long line.
 const GAP: &str = "…";
 /// Number of bytes that are read at once.
@@ -21,8 +23,10 @@ pub struct Line {
     /// Position of its first byte in the file.
     pub offset: u64,
     /// Its text without the line break and without colour codes. A line of more than 256 KiB lacks
-    /// its middle.
+    /// its middle, unless it comes from [`long_since`].
     pub text: String,
+    /// Whether the text lacks its middle.
+    pub is_shortened: bool,
 }
 
 /// The lines that a log has now; none if it cannot be opened. They end at an error.
@@ -41,9 +45,18 @@ pub fn since(log: &Path, offset: u64) -> impl Iterator<Item = Line> + use<> {
     Lines::open_at(log, |_, length| Ok(offset.min(length))).into_iter().flatten()
 }
 
+/// Like [`since`], but lines of up to 32 MiB are whole.
+#[doc(hidden)]
+pub fn long_since(log: &Path, offset: u64) -> impl Iterator<Item = Line> + use<> {
+    let lines = Lines::open_at(log, |_, length| Ok(offset.min(length)));
+    lines.map(|lines| Lines { kept: KEPT_OF_LONG, ..lines }).into_iter().flatten()
+}
+
 struct Lines {
     reader: BufReader<io::Take<File>>,
     offset: u64,
+    /// Number of bytes that are kept of each end of a long line.
+    kept: usize,
 }
 
 impl Lines {
@@ -63,14 +76,15 @@ impl Lines {
         let length = file.metadata()?.len();
         let offset = start(&mut file, length)?;
         file.seek(SeekFrom::Start(offset))?;
-        Ok(Lines { reader: BufReader::with_capacity(BLOCK, file.take(length - offset)), offset })
+        let reader = BufReader::with_capacity(BLOCK, file.take(length - offset));
+        Ok(Lines { reader, offset, kept: KEPT })
     }
 
-    /// Appends at most [`KEPT`] bytes of the current line. Returns whether it goes on.
+    /// Appends at most `kept` bytes of the current line. Returns whether it goes on.
     fn read_part(&mut self, bytes: &mut Vec<u8>) -> io::Result<bool> {
-        let length = self.reader.by_ref().take(KEPT as u64).read_until(b'\n', bytes)?;
+        let length = self.reader.by_ref().take(self.kept as u64).read_until(b'\n', bytes)?;
         self.offset += length as u64;
-        Ok(length == KEPT && !bytes.ends_with(b"\n"))
+        Ok(length == self.kept && !bytes.ends_with(b"\n"))
     }
 
     fn read_line(&mut self) -> io::Result<Option<Line>> {
@@ -79,20 +93,22 @@ impl Lines {
         let mut goes_on = true;
         while goes_on {
             goes_on = self.read_part(&mut bytes)?;
-            if bytes.len() > 2 * KEPT {
-                bytes.drain(KEPT..bytes.len() - KEPT);
+            if bytes.len() > 2 * self.kept {
+                bytes.drain(self.kept..bytes.len() - self.kept);
             }
         }
         if bytes.is_empty() {
             return Ok(None);
         }
-        if self.offset - offset > bytes.len() as u64 {
-            bytes.splice(KEPT..KEPT, GAP.bytes());
+        let is_shortened = self.offset - offset > bytes.len() as u64;
+        if is_shortened {
+            bytes.splice(self.kept..self.kept, GAP.bytes());
         }
         let text = bytes.strip_suffix(b"\r\n").or(bytes.strip_suffix(b"\n")).unwrap_or(&bytes);
         Ok(Some(Line {
             offset,
             text: without_colours(&String::from_utf8_lossy(text)).into_owned(),
+            is_shortened,
         }))
     }
 }
@@ -144,7 +160,7 @@ mod tests {
     }
 
     fn line(offset: usize, text: &str) -> Line {
-        Line { offset: offset as u64, text: text.to_owned() }
+        Line { offset: offset as u64, text: text.to_owned(), is_shortened: false }
     }
 
     #[test]
@@ -165,6 +181,7 @@ mod tests {
             assert!(text.len() <= 2 * KEPT + GAP.len(), "{length}");
             assert_eq!(*text == long, length < 2 * KEPT, "{length}");
             assert_eq!(text.contains(GAP), *text != long, "{length}");
+            assert_eq!(lines[0].is_shortened, *text != long, "{length}");
             assert_eq!(lines[1..], [line(length + 1, "next")]);
             assert_eq!(all(log(long).path()).count(), 1, "{length}");
         }

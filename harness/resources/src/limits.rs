@@ -86,20 +86,19 @@ pub fn check_files() -> io::Result<()> {
     Ok(())
 }
 
-/// Fails if the nodes inherit a hard limit that can end or stall a correct program. Machines have none by default.
-pub fn check_hard_limits() -> io::Result<()> {
-    for (resource, what, option) in [
+/// A warning for a run whose nodes have failed, if they inherit a hard limit that can end or stall a correct
+/// program. Machines have none by default. The failure still counts, because the limit may be far away.
+pub fn hard_limit_warning() -> Option<String> {
+    let limits = [
         (Resource::RLIMIT_AS, "virtual memory", 'v'),
         (Resource::RLIMIT_DATA, "memory", 'd'),
         (Resource::RLIMIT_FSIZE, "file size", 'f'),
         (Resource::RLIMIT_CPU, "CPU time", 't'),
-    ] {
-        if getrlimit(resource)?.1 != RLIM_INFINITY {
-            return Err(io::Error::other(format!(
-                "nodes failed under this shell's hard limit on {what}, which may be the cause\n\
-                 hint: run without `ulimit -{option}`, or set the limit in the nodes' command"
-            )));
-        }
-    }
-    Ok(())
+    ];
+    let is_set = |resource| getrlimit(resource).is_ok_and(|(_, hard)| hard != RLIM_INFINITY);
+    let (_, what, option) = limits.into_iter().find(|(resource, ..)| is_set(*resource))?;
+    Some(format!(
+        "warning: nodes failed under this shell's hard limit on {what}, which may be the cause\n\
+         hint: run without `ulimit -{option}`, or set the limit in the nodes' command"
+    ))
 }

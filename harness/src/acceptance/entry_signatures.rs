@@ -17,8 +17,7 @@ impl EntrySignatures {
     /// milder forms. The primary failure must come first in `group`.
     pub(crate) fn add(&mut self, group: &[Signature]) {
         let Some(lead) = group.first() else { return };
-        // An entry for an exit suppresses the resulting failed recovery without listing it.
-        for signature in group.iter().filter(|it| *it == lead || !it.follows_exit()) {
+        for signature in group {
             // A workload without a more exact anomaly also fails when it runs alone.
             let is_more_exact = |other: &Signature| {
                 !other.may_mask_others()
@@ -29,11 +28,12 @@ impl EntrySignatures {
                 && group.iter().any(is_more_exact)
                 || signature.is_stale_read() && !lead.is_stale_read()
                 || lead.is_loss() && !signature.is_loss()
-                // A later panic or an exit, in a run in which the first panic is accepted.
+                // A later panic or a failed recovery, in a run that has the first panic.
                 || lead.check == CRASH && signature != lead;
             let list = if is_general { &mut self.consequences } else { &mut self.failures };
             for form in signature.and_milder() {
-                if !list.contains(&form) {
+                // Stale reads have defects of their own, so only a finding that had them lists them.
+                if !list.contains(&form) && form.is_stale_read() == signature.is_stale_read() {
                     list.push(form);
                 }
             }

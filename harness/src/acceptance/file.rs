@@ -194,18 +194,15 @@ mod tests {
         kind = 'crash: # logged: panic: page # is lost'\nanomalies = []\nquoted = true\n[accepted.scenario]\nformat = 1\n";
 
     #[test]
-    fn the_example_in_the_manual_accepts_its_panic_with_the_exit() {
+    fn the_example_in_the_manual_accepts_its_panic_with_the_failed_recovery() {
         let page = include_str!("../../../docs/reference/suites.md");
         let example = page.split("```toml\n").find(|it| it.contains("[[accepted]]")).unwrap();
         let accepted = AcceptedFile::default().parse(example.split("```").next().unwrap()).unwrap();
         let panic =
             "check = 'crash', message = 'panicked: segment # is lost', location = 'src/log.rs'";
-        let mut run = Evidence::example(
-            &["kill", "sync=off"],
-            &[panic, &format!("{panic}, ended = 'status 101'")],
-        );
+        let down = "check = 'recovery', asked = 'status', ended = 'status 101'";
+        let mut run = Evidence::example(&["kill", "sync=off"], &[panic, down]);
         run.conditions.system = "my-store".to_owned();
-        run.consequences = vec![(run.failures[1].clone(), vec![run.failures[0].clone()])];
         assert_eq!(accepted.remaining(&run), []);
     }
 

@@ -1,6 +1,7 @@
 //! Decides which failures are known, and so do not fail a campaign: the findings that a team has
 //! accepted, and the documented behaviour of a system. Whether an [`Entry`] suppresses a failure
-//! depends only on the entry and on the [`Evidence`] of the run.
+//! depends only on the entry and on the [`Evidence`] of the run. An entry covers exactly the signatures
+//! that it lists, never a failure that probably follows from them.
 //!
 //! | file | job |
 //! |---|---|
@@ -31,7 +32,7 @@ pub(crate) use self::entry_signatures::EntrySignatures;
 pub(crate) use self::file::AcceptedFile;
 pub(crate) use self::leave_out::LeftOut;
 pub(crate) use self::report::EntryReport;
-use crate::failure::{ANY, CRASH, Evidence, FaultsAndSettings, RunConditions, Signature};
+use crate::failure::{ANY, Evidence, FaultsAndSettings, RunConditions, Signature};
 use crate::run::RunSpec;
 use crate::run::process::command_line;
 use crate::scenario::{Identity, Rate, Scenario};
@@ -151,33 +152,23 @@ impl Entry {
     /// Whether the entry lists `failure`, and `run` had the required faults and settings before
     /// that failure.
     fn suppresses(&self, failure: &Signature, run: &Evidence) -> bool {
-        let lists = |list: &[Signature], seen: &Signature| list.iter().any(|own| own.covers(seen));
-        let has_occurred = || run.failures.iter().any(|seen| lists(&self.failures, seen));
+        let lists = |list: &[Signature], seen: &Signature| list.iter().any(|own| own.names(seen));
+        // Every defect may end in a silent crash, so that signature alone identifies none.
+        let identifies = |seen: &Signature| {
+            lists(&self.failures, seen) && !(seen.is_silent_crash() && self.leave_out.is_empty())
+        };
         let had = run.had_before(std::slice::from_ref(failure));
         // Wrong data does not reveal its cause, and a stronger fault has its own ways to lose data.
-        // So an entry for a restart must not suppress a loss after a power loss. A read that went back
-        // is exempt only if a later read has shown that the restart lost nothing.
-        let has_lost_nothing = failure.is_stale_read()
-            || failure.is_old_read() && !run.possible_losses.contains(failure);
-        let needs_same_class = failure.is_wrong_data()
-            && !has_lost_nothing
-            && !self.is_documented
-            && self.released.is_none();
+        // So an entry for a restart must not suppress a loss after a power loss.
+        let needs_same_class = failure.is_wrong_data() && !failure.is_old_read();
         let had_trigger = [&self.faults].into_iter().chain(&self.or_faults).any(|faults| {
             had.meet(&FaultsAndSettings { faults: faults.clone(), settings: self.settings.clone() })
                 && (!needs_same_class || faults.is_subset(&had.faults))
         });
-        // A signature has no node, so the list cannot tell the hang of the crashed node from that of another
-        // node. `Evidence::consequences` can, except in the searches of earlier releases, which stored
-        // neither these links nor the number of nodes.
-        let may_be_unrelated = failure.is_standstill()
-            && run.conditions.nodes.is_some()
-            && !self.is_documented
-            && self.failures.iter().all(|it| it.check == CRASH);
         self.applies_to(&run.conditions)
             && had_trigger
-            && (lists(&self.failures, failure)
-                || lists(&self.consequences, failure) && has_occurred() && !may_be_unrelated)
+            && (identifies(failure)
+                || lists(&self.consequences, failure) && run.failures.iter().any(identifies))
     }
 
     /// Whether the entry is the user's own, and lists `failure` of `system`, or a failure like it, under any
@@ -185,7 +176,7 @@ impl Entry {
     pub(crate) fn lists(&self, system: &str, failure: &Signature) -> bool {
         !self.is_documented
             && self.system == system
-            && self.failures.iter().any(|own| own.covers(failure) || own.resembles(failure))
+            && self.failures.iter().any(|own| own.names(failure) || own.resembles(failure))
     }
 
     /// Widens the entry so that it also accepts what `other` accepts.
@@ -240,16 +231,8 @@ impl Entry {
     /// A warning for the user if the entry is so unspecific that it would also suppress failures of
     /// other defects.
     pub(crate) fn too_wide_warning(&self) -> Option<String> {
-        let is_silent = |failure: &&Signature| {
-            failure.check == CRASH && failure.message.is_none() && failure.location.is_none()
-        };
-        if let Some(ended) =
-            self.failures.iter().find(is_silent).and_then(|crash| crash.ended.as_ref())
-        {
-            return Some(format!(
-                "the entry is broad: it accepts every silent crash with {ended}; make the node \
-                 print a stack trace to narrow it"
-            ));
+        if let Err(reason) = self.check_silent_crash() {
+            return Some(reason.replace("\nhint:", ";"));
         }
         let whole = self.failures.iter().find(|failure| failure.is_whole_check());
         if let Some(whole) = whole.filter(|_| self.released.is_none() && self.leave_out.is_empty())
@@ -294,6 +277,17 @@ impl Entry {
     /// inject those faults.
     pub(crate) fn leaves_out_only_faults(&self) -> bool {
         self.leave_out.iter().all(|part| matches!(part, LeftOut::Fault(_)))
+    }
+
+    /// Refuses an entry whose failure is a crash without a message or a location.
+    pub(crate) fn check_silent_crash(&self) -> Result<(), String> {
+        match self.failures.iter().find(|it| it.is_silent_crash() && self.leave_out.is_empty()) {
+            None => Ok(()),
+            Some(crash) => Err(format!(
+                "“{crash}” cannot be accepted, because every silent crash looks like that\n\
+                 hint: make the node print a stack trace, or avoid the trigger with --leave-out"
+            )),
+        }
     }
 
     /// Refuses an entry that would turn a check off in all runs: its signature names only the
@@ -357,23 +351,11 @@ impl Entry {
 }
 
 impl Accepted {
-    /// The first entry that suppresses `failure` in `run`. A failure that only followed from crashes
-    /// is suppressed if all those crashes are.
+    /// The first entry that suppresses `failure` in `run`.
     pub(crate) fn entry_for(&self, failure: &Signature, run: &Evidence) -> Option<&Entry> {
         let first = |failure: &Signature, run: &Evidence| {
             self.entries.iter().find(|entry| entry.suppresses(failure, run))
         };
-        let causes = run.causes_of(failure);
-        if let Some(Some(entry)) =
-            causes.iter().try_fold(None, |_, cause| first(cause, run).map(Some))
-        {
-            return Some(entry);
-        }
-        if failure.follows_exit() {
-            let mut exits =
-                run.failures.iter().filter(|it| it.check == CRASH && it.ended == failure.ended);
-            return exits.try_fold(None, |_, exit| first(exit, run).map(Some))?;
-        }
         first(failure, run).or_else(|| {
             // Earlier stale reads that are accepted themselves need not be the beginning of this
             // failure.
@@ -550,7 +532,11 @@ mod tests {
             accepted.remaining(&Evidence::example(&[fault], &[seen])).is_empty()
         };
         assert!(is_struck(LOST, "pause", LOST) && !is_struck(LOST, "power-loss", LOST));
-        assert!(is_struck(LOST, "pause", VANISHED) && !is_struck(VANISHED, "pause", LOST));
+        assert!(!is_struck(LOST, "pause", VANISHED) && !is_struck(VANISHED, "pause", LOST));
+
+        let documented = Entry { is_documented: true, ..Entry::example(&["partition"], &[LOST]) };
+        let run = Evidence::example(&["power-loss"], &[LOST]);
+        assert_eq!(Accepted { entries: vec![documented] }.remaining(&run), run.failures);
     }
 
     #[test]
@@ -561,22 +547,22 @@ mod tests {
         let left = |fault| accepted.remaining(&Evidence::example(&[fault], &[back, lost]));
         assert_eq!(left("power-loss"), [Signature::example(lost)]);
         assert_eq!(left("pause").len(), 2);
-
-        let mut overwritten = Evidence::example(&["power-loss"], &[back]);
-        overwritten.possible_losses = overwritten.failures.clone();
-        assert_eq!(accepted.remaining(&overwritten), overwritten.failures);
     }
 
     #[test]
-    fn an_exit_excuses_its_own_failed_recovery_and_no_hang_beside_it() {
-        let exit = "check = 'crash', message = 'bad record', ended = 'SIGABRT'";
-        let down = "check = 'recovery', asked = 'status', ended = 'SIGABRT'";
-        let hang = "check = 'recovery', asked = 'status', message = ''";
-        let accepted = Accepted { entries: vec![Entry::example(&[], &[exit])] };
-        assert_eq!(
-            accepted.remaining(&Evidence::example(&[], &[exit, down, hang])),
-            [Signature::example(hang)]
-        );
+    fn a_silent_crash_is_accepted_only_beside_another_failure_or_with_a_trigger_that_is_left_out() {
+        let silent = "check = 'crash', ended = 'SIGSEGV'";
+        let is_accepted = |entry: Entry, failures| {
+            let run = Evidence::example(&["kill"], failures);
+            Accepted { entries: vec![entry] }.remaining(&run).is_empty()
+        };
+        let (alone, both) = (&[silent], &[PANIC, silent]);
+        let entry = Entry::example(&["kill"], alone);
+        assert!(entry.check_silent_crash().is_err() && !is_accepted(entry.clone(), alone));
+        let leave_out = vec!["fault:kill".parse().unwrap()];
+        assert!(is_accepted(Entry { leave_out, ..entry.clone() }, alone));
+        let beside = Entry { consequences: entry.failures, ..Entry::example(&[], &[PANIC]) };
+        assert!(is_accepted(beside.clone(), both) && !is_accepted(beside, alone));
     }
 
     #[test]

@@ -6,10 +6,9 @@
 
 use crate::acceptance::EntrySignatures;
 use crate::failure::{
-    ANY, ASSERTIONS, COMMANDS, CRASH, NOT_LINEARIZABLE, RECOVERY, STALE_READ, Signature,
+    ANY, ASSERTIONS, COMMANDS, CRASH, NOT_LINEARIZABLE, PANICKED, RECOVERY, STALE_READ, Signature,
     without_numbers,
 };
-use crate::run::logs::crash_report::PANICKED;
 use crate::scenario::{Damage, Identity, Scenario, Symptom};
 
 /// Replaces the old-style symptoms of `finding` with signatures. A finding without symptoms stays
@@ -110,7 +109,8 @@ fn crashes(words: &str, title: &str) -> Vec<Signature> {
     let plain = without_numbers(quote);
     let kept = plain.split([' ', '#']).filter(|word| word.contains(char::is_alphabetic));
     let message = kept.fold(ANY.to_owned(), |pattern, word| pattern + word + ANY);
-    let location = function.strip_suffix(']').map(str::to_owned).or(any.location.clone());
+    let location =
+        function.strip_suffix(']').map(|it| format!("{it} in {ANY}")).or(any.location.clone());
     vec![Signature { message: Some(message), location, ..any }]
 }
 
@@ -139,7 +139,7 @@ mod tests {
             ),
             (
                 "# logged: AssertionError [in apply]",
-                "message = 'AssertionError', location = 'apply'",
+                "message = 'AssertionError', location = 'apply in a.py:7'",
             ),
             (
                 "# had a child process that died of SIGSEGV: worker",

@@ -27,9 +27,7 @@ pub(crate) use self::evidence::{
     EarlyFailure, Evidence, FaultEffects, InconclusiveCheck, InconclusiveKind, RunConditions,
 };
 pub(crate) use self::faults_and_settings::FaultsAndSettings;
-pub(crate) use self::signature::{
-    ANY, SIGNAL_LOCATION_SUFFIX, Signature, is_script, without_numbers,
-};
+pub(crate) use self::signature::{ANY, PANICKED, Signature, without_numbers};
 pub(crate) use self::trigger::Trigger;
 
 /// The name of the check of assertions. This and the following constants name the checks that look
@@ -129,6 +127,9 @@ pub(crate) struct Failure {
     /// For a crash: the offset in the node's log of the line that reports the crash.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) log_offset: Option<u64>,
+    /// For a crash after which its node stayed down: the signal or status with which the process ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) exit: Option<String>,
     /// A time at which the history had already violated linearizability, just before a further
     /// class of fault began. Shows that this class is not the cause, although the checker's
     /// counterexample ends later.
@@ -141,11 +142,11 @@ pub(crate) struct Failure {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) may_be_loss: bool,
     /// The crashes from which this failure followed, such as the first panic of the same process. Empty
-    /// for a failure that stands on its own.
+    /// for a failure that stands on its own. Only grouping uses this guess.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) caused_by: Vec<Signature>,
     /// Whether this crash is the first that the process logged which ran at the end of the run. The
-    /// node's exit or failed recovery then follows from this crash.
+    /// node's failed recovery then follows from this crash.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_first_of_last_process: bool,
 }
@@ -160,6 +161,7 @@ impl Failure {
             span: None,
             check,
             log_offset: None,
+            exit: None,
             violated_by: None,
             first_sign: None,
             may_be_loss: false,
@@ -173,6 +175,7 @@ impl Failure {
     pub(crate) fn add_repetition(&mut self, other: Failure) {
         let is_first_of_last_process =
             self.is_first_of_last_process || other.is_first_of_last_process;
+        let exit = self.exit.clone().or_else(|| other.exit.clone());
         if other.caused_by.is_empty() && !self.caused_by.is_empty() {
             *self = other;
         } else if !self.caused_by.is_empty() {
@@ -181,6 +184,12 @@ impl Failure {
             self.caused_by.dedup();
         }
         self.is_first_of_last_process = is_first_of_last_process;
+        self.exit = exit;
+    }
+
+    /// The signal or status with which the failed process ended, if it did.
+    pub(crate) fn ended(&self) -> Option<&String> {
+        self.exit.as_ref().or(self.signature.ended.as_ref())
     }
 
     /// Creates the failure that the first anomaly or counterexample of `check` shows.

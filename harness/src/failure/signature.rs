@@ -8,14 +8,25 @@ use systems::ClientFailure;
 
 use super::{
     COMMANDS, COUNTER_TOO_LOW, CRASH, IMPOSSIBLE_RESULT, LOSSES, LOST_WRITE, NOT_LINEARIZABLE,
-    RECOVERY, REPLICA_BEHIND, REPLICAS, SPIN, STALE_READ, START, STATUS, VANISHED_WRITE, WENT_BACK,
+    RECOVERY, REPLICA_BEHIND, REPLICAS, SPIN, STALE_READ, START, STATUS, WENT_BACK,
 };
 
 /// The wildcard that matches any text in a field of a [`Signature`]. Users can write it in the file
 /// of accepted findings.
 pub(crate) const ANY: &str = "{any}";
-/// The suffix that marks a [`Signature::location`] as the function in which a fatal signal arrived.
-pub(crate) const SIGNAL_LOCATION_SUFFIX: &str = "()";
+/// The beginning of the message of a Rust panic.
+pub(crate) const PANICKED: &str = "panicked: ";
+/// Parts of the messages with which a thread of a Rust program panics because another thread has.
+const ECHOES: [&str; 8] = [
+    "PoisonError",
+    "SendError",
+    "RecvError",
+    "JoinError",
+    "Any { .. }",
+    "thread panicked",
+    "panic in a ",
+    "isconnected",
+];
 /// Anomalies that every failure of their check has, and that therefore do not tell defects apart.
 const UNSPECIFIC_ANOMALIES: [&str; 8] = [
     NOT_LINEARIZABLE,
@@ -60,13 +71,14 @@ pub(crate) struct Signature {
     /// For a failed recovery: the request that a node did not serve, such as `write`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) asked: Option<String>,
-    /// How the failed process exited, such as `SIGSEGV` or `status 3`.
+    /// How the failed process exited, such as `SIGSEGV` or `status 3`. A panic that has caused the exit
+    /// has none, so that it is the same failure whether or not it ends its process.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) ended: Option<String>,
     /// The error or panic message of the system under test, normalised by [`without_numbers`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) message: Option<String>,
-    /// For a crash: the source file or function in which the node crashed.
+    /// For a crash: the function and the source file of its root cause.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) location: Option<String>,
 }
@@ -109,18 +121,6 @@ impl Signature {
         if self.has_anomaly(&[NOT_LINEARIZABLE]) && seen.has_anomaly(&KINDS_OF_NOT_LINEARIZABLE) {
             return Signature { anomaly: seen.anomaly.clone(), ..self.clone() }.names(seen);
         }
-        // Signatures stored by earlier releases lack the function in which a signal arrived.
-        if self.location.is_none()
-            && seen.location.as_ref().is_some_and(|it| it.ends_with(SIGNAL_LOCATION_SUFFIX))
-        {
-            return self.names(&Signature { location: None, ..seen.clone() });
-        }
-        // They also lack the file of a Node.js crash, or have a function and a space in its place.
-        if self.location.as_ref().is_none_or(|it| it.ends_with(' ') && !is_script(it))
-            && seen.location.as_deref().is_some_and(is_script)
-        {
-            return self.names(&Signature { location: self.location.clone(), ..seen.clone() });
-        }
         (self.check.is_empty() || matches(&self.check, &seen.check))
             && (self.workload.is_none() || fits(&self.workload, &seen.workload))
             && self.details().into_iter().zip(seen.details()).all(|(own, seen)| fits(own, seen))
@@ -137,16 +137,6 @@ impl Signature {
                 Some(ClientFailure::words_of_system(message)).filter(|it| *it != message)
             }
         }
-    }
-
-    /// Whether accepting `self` also accepts `seen`: either `self` matches `seen`, or `self` is a loss of
-    /// acknowledged writes and `seen` is one of the milder forms that a loss takes with other timing.
-    pub(crate) fn covers(&self, seen: &Signature) -> bool {
-        let is_loss = self.is_loss() || self.has_anomaly(&[NOT_LINEARIZABLE]);
-        self.names(seen)
-            || is_loss
-                && seen.has_anomaly(&[VANISHED_WRITE, WENT_BACK, REPLICA_BEHIND])
-                && self.names(&Signature { anomaly: self.anomaly.clone(), ..seen.clone() })
     }
 
     pub(crate) fn has_anomaly(&self, anomalies: &[&str]) -> bool {
@@ -171,6 +161,21 @@ impl Signature {
     /// Whether this failure says only that serving has stopped: a failed recovery, or an endless loop.
     pub(crate) fn is_standstill(&self) -> bool {
         [RECOVERY, SPIN].contains(&self.check.as_str())
+    }
+
+    /// Whether this failure is a Rust panic about another thread that has died.
+    pub(crate) fn is_echo_of_panic(&self) -> bool {
+        let message = self.message.as_ref().and_then(|it| it.strip_prefix(PANICKED));
+        message.is_some_and(|message| ECHOES.iter().any(|part| message.contains(part)))
+    }
+
+    /// Whether this failure is a crash of which nothing but the signal is known. Any defect can cause it.
+    pub(crate) fn is_silent_crash(&self) -> bool {
+        let has_only_signal = match &self.message {
+            Some(message) => message.starts_with("Segmentation fault"),
+            None => self.ended.as_ref().is_none_or(|ended| ended.starts_with("SIG")),
+        };
+        self.check == CRASH && self.name.is_none() && self.location.is_none() && has_only_signal
     }
 
     /// Whether this failure is a crash or a hang.
@@ -318,12 +323,6 @@ impl fmt::Display for Signature {
     }
 }
 
-/// Whether `location`, which is `FILE` or `FILE:LINE`, is in a script of Node.js.
-pub(crate) fn is_script(location: &str) -> bool {
-    let file = location.split(':').next().unwrap_or_default();
-    [".js", ".mjs", ".cjs", ".ts"].iter().any(|end| file.ends_with(end))
-}
-
 /// Whether `text` equals `pattern`, in which each [`ANY`] stands for any text.
 fn matches(pattern: &str, text: &str) -> bool {
     let Some((start, rest)) = pattern.split_once(ANY) else { return pattern == text };
@@ -405,7 +404,7 @@ mod tests {
         assert!(!write.names(&failed("status", "not connected")));
 
         let hang = failed("status", "");
-        assert!(hang.resembles(&failed("write", "")) && !hang.covers(&failed("write", "")));
+        assert!(hang.resembles(&failed("write", "")) && !hang.names(&failed("write", "")));
         assert!(!hang.resembles(&write));
     }
 
@@ -431,20 +430,13 @@ mod tests {
         };
         let vote = crash("unexpected Envelope { message: Vote }", "a.rs");
         let read = "unexpected Envelope { message: Read { seq: # } }";
-        assert!(vote.resembles(&crash(read, "a.rs")) && !vote.covers(&crash(read, "a.rs")));
+        assert!(vote.resembles(&crash(read, "a.rs")) && !vote.names(&crash(read, "a.rs")));
         assert!(!vote.resembles(&crash(read, "b.rs")));
         let says = |message: &str| Signature { message: Some(message.to_owned()), ..vote.clone() };
         assert!(says("KeyError: 'alice'").resembles(&says("KeyError: 'bob'")));
         assert!(!says("key 'a' is lost").resembles(&says("key 'a' is damaged")));
         assert!(!says("can't open").resembles(&says("can't read")));
         assert!(!vote.resembles(&crash("late Envelope { message: Vote }", "a.rs")));
-    }
-
-    #[test]
-    fn an_old_signature_of_a_node_js_crash_needs_no_file() {
-        let at = |it: &str| Signature { location: Some(it.to_owned()), ..Signature::default() };
-        assert!(Signature::default().names(&at("log.js:7")) && at("apply ").names(&at("log.js")));
-        assert!(!at("vote.js").names(&at("log.js")));
     }
 
     #[test]

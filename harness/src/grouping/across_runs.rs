@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::profile::Profile;
 use super::{Finding, Occurrence};
-use crate::failure::Signature;
+use crate::failure::{RECOVERY, SPIN, Signature};
 use crate::outcome::{Explanation, FailureId, RunOutcome, RunPurpose};
 
 /// The occurrences that will become one finding.
@@ -116,11 +116,15 @@ fn join_ambiguous_reads_to_losses(groups: &mut Vec<OccurrenceGroup>) {
     }
 }
 
-/// Returns whether the failure of a follow-up run needs no finding of its own. Such a run provokes a
-/// known defect on purpose, so another failure in it is probably a symptom of that defect.
+/// Returns whether the failure of a follow-up run needs no finding of its own, because a finding has that
+/// failure, or because the run also had the failure that it was meant to provoke.
 fn attach_to_known_finding(findings: &mut [Finding], occurrence: &Occurrence) -> bool {
     let failure = &occurrence.primary().signature;
-    if findings.iter().any(|known| known.accepted().is_none() && known.profile.includes(failure)) {
+    let has_it = |known: &Finding| match known.is_failure() {
+        true => known.profile.includes(failure),
+        false => known.is_suspected && known.profile.has_primary_failure_like(failure),
+    };
+    if findings.iter().any(has_it) {
         return true;
     }
     let is_followed_up = |finding: &Finding| match occurrence.run.purpose {
@@ -130,9 +134,15 @@ fn attach_to_known_finding(findings: &mut [Finding], occurrence: &Occurrence) ->
         }
         _ => false,
     };
-    // An accepted finding must not hide the failure, and neither must a crash hide wrong data.
+    // The finding must give at least the exit code of the failure, and a crash must not hide wrong data.
     let can_list_it = |finding: &Finding| {
+        let mut failures = occurrence.run.evidence.failures.iter();
+        // With real processes, an endless loop shows as a hang.
+        let has_own_failure = finding.signature().check == SPIN && failure.is_hang()
+            || failures.any(|it| finding.profile.has_primary_failure_like(it));
         finding.is_failure()
+            && has_own_failure
+            && (finding.signature().check != RECOVERY || failure.check == RECOVERY)
             && (!failure.is_wrong_data()
                 || finding.profile.failures.iter().any(Signature::is_wrong_data))
     };

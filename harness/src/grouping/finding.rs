@@ -161,10 +161,11 @@ impl Finding {
     }
 
     /// Whether `accept` takes the finding without `--leave-out`. It refuses an entry that would turn a
-    /// check off in all runs.
+    /// check off in all runs, and one for a silent crash.
     pub(crate) fn can_be_accepted(&self) -> bool {
         let had = &self.smallest.run.evidence.conditions.had;
-        !self.signature().is_whole_check() || !self.needs().unwrap_or(had).is_empty()
+        !self.signature().is_silent_crash()
+            && (!self.signature().is_whole_check() || !self.needs().unwrap_or(had).is_empty())
     }
 
     /// Whether experiments and `shrink` can work on the finding.

@@ -21,8 +21,6 @@ pub(crate) struct Profile {
     primaries: BTreeSet<Signature>,
     /// All failures of all runs.
     pub(crate) failures: BTreeSet<Signature>,
-    /// The crashes and failed recoveries that experiments saw under the finding's trigger.
-    pub(crate) symptoms: BTreeSet<Signature>,
     /// Each combination of fault classes under which the failure has occurred.
     pub(super) fault_sets: BTreeSet<BTreeSet<FaultClass>>,
     /// The faults and settings that the failure needs. `None` unless experiments have isolated them.
@@ -38,7 +36,6 @@ impl Profile {
             primaries: [primary.clone()].into(),
             primary,
             failures: occurrence.signatures().cloned().collect(),
-            symptoms: trigger.map(|trigger| trigger.symptoms.clone()).unwrap_or_default(),
             fault_sets: [occurrence.possible_causes().faults].into(),
             needs: None,
         };
@@ -51,7 +48,6 @@ impl Profile {
     pub(super) fn add(&mut self, other: Profile) {
         self.primaries.extend(other.primaries);
         self.failures.extend(other.failures);
-        self.symptoms.extend(other.symptoms);
         self.fault_sets.extend(other.fault_sets);
         let triggers = [self.needs.take(), other.needs];
         self.needs = triggers.into_iter().flatten().find(|needs| self.always_had(needs));
@@ -70,9 +66,9 @@ impl Profile {
         self.needs.as_ref().is_none_or(|needs| other.always_had(needs))
     }
 
-    /// Whether `failure` is the primary failure of any run, in any workload, or a known symptom.
+    /// Whether `failure` is the primary failure of any run, in any workload.
     pub(crate) fn has_primary_failure_like(&self, failure: &Signature) -> bool {
-        self.primaries.iter().chain(&self.symptoms).any(|own| own.resembles(failure))
+        self.primaries.iter().any(|own| own.resembles(failure))
     }
 
     /// Whether any run had `failure`, as its primary failure or as a consequence.
@@ -101,8 +97,7 @@ impl Profile {
         if !self.has_system_of(other) {
             return false;
         }
-        let is_same_failure =
-            self.has_primary_failure_like(&other.primary) || other.symptoms.contains(&self.primary);
+        let is_same_failure = self.has_primary_failure_like(&other.primary);
         let (Some(own_needs), Some(other_needs)) = (&self.needs, &other.needs) else {
             // A run that lacks a fault which the failure is known to need has another cause.
             return is_same_failure && self.explains(other) && other.explains(self);

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use crate::acceptance::Accepted;
 use crate::failure::{
-    AGREEMENT, CRASH, Failure, RECOVERY, REPLICA_BEHIND, REPLICAS, STALE_READ, Signature, TERMS,
-    WENT_BACK,
+    AGREEMENT, CRASH, Failure, IMPOSSIBLE_RESULT, RECOVERY, REPLICA_BEHIND, REPLICAS, STALE_READ,
+    Signature, TERMS, WENT_BACK,
 };
 use crate::run::detection;
 use crate::run::detection::evidence;
@@ -30,13 +30,12 @@ pub(crate) struct FailureGroup {
 pub(crate) fn group_failures(mut failures: Vec<Failure>) -> Vec<FailureGroup> {
     failures.sort_by_key(|failure| (!failure.caused_by.is_empty(), rank(&failure.signature)));
     let mut groups: Vec<FailureGroup> = Vec::new();
-    let exits = Vec::from_iter(failures.iter().filter(|it| it.signature.ended.is_some()).cloned());
     for failure in failures {
         let takes = |group: &&mut FailureGroup| {
             group.signatures().iter().any(|own| failure.caused_by.contains(own))
                 || failure.caused_by.is_empty() && group.shares_cause_with(&failure.signature)
-                || group.has_exit_after(&failure)
-                || is_logged_after_crash(&failure, &group.lead, &exits)
+                || group.has_same_end(&failure)
+                || is_logged_after_crash(&failure, &group.lead)
         };
         match groups.iter_mut().find(takes) {
             Some(group) => group.others.push(failure),
@@ -74,10 +73,11 @@ fn rank(signature: &Signature) -> usize {
         // In a run with stale reads, these are the same reads as another checker sees them.
         _ if is_form_of_staleness(signature) => 4,
         _ if signature.is_wrong_data() => usize::from(signature.is_whole_check()),
+        CRASH if signature.is_silent_crash() => 6,
         CRASH => 4 + usize::from(signature.ended.is_some()),
-        RECOVERY => 6,
-        AGREEMENT => 8,
-        _ => 7,
+        RECOVERY => 7,
+        AGREEMENT => 9,
+        _ => 8,
     };
     2 + cause.unwrap_or(CAUSAL_ORDER.len() + later)
 }
@@ -88,63 +88,43 @@ fn is_form_of_staleness(signature: &Signature) -> bool {
         || signature.anomaly.as_ref().is_some_and(|it| it.ends_with("-realtime"))
 }
 
-/// Whether the logged `line` is the message of `crash` followed by further fields, as Go's
-/// structured loggers write it just before they panic.
-fn announces(line: &Signature, crash: &Signature) -> bool {
-    let fields = || line.message.as_ref()?.strip_prefix(crash.message.as_ref()?);
-    line.location.is_none()
-        && crash.location.is_some()
-        && fields().is_some_and(|fields| fields.starts_with([';', ':']))
-}
-
-/// Whether `line` is a plain error line that a node logged after reporting `crash`, and the node
-/// then exited from that crash.
-fn is_logged_after_crash(line: &Failure, crash: &Failure, exits: &[Failure]) -> bool {
-    let is_its_exit = |exit: &Failure| {
-        exit.node == crash.node
-            && crash.signature == Signature { ended: None, ..exit.signature.clone() }
-    };
+/// Whether `line` is a plain error line that a node logged between `crash` and the exit that it caused.
+fn is_logged_after_crash(line: &Failure, crash: &Failure) -> bool {
     line.node == crash.node
         && line.signature.location.is_none()
-        && line.signature.ended.is_none()
+        && line.ended().is_none()
+        && crash.exit.is_some()
         && crash.log_offset.is_some()
         && line.log_offset > crash.log_offset
-        && exits.iter().any(is_its_exit)
 }
 
 impl FailureGroup {
-    pub(crate) fn signatures(&self) -> Vec<Signature> {
-        [&self.lead]
-            .into_iter()
-            .chain(&self.others)
-            .map(|failure| failure.signature.clone())
-            .collect()
+    fn failures(&self) -> impl Iterator<Item = &Failure> {
+        [&self.lead].into_iter().chain(&self.others)
     }
 
-    /// Whether `child` is the crash of a child process, and the group has an exit of the same node
-    /// with the same signal. A wrapper shell exits like that when its child dies.
-    fn has_exit_after(&self, child: &Failure) -> bool {
-        let is_its_exit = |exit: &Failure| {
-            exit.node == child.node
-                && exit.signature.name.is_none()
-                && exit.signature.ended == child.signature.ended
-        };
-        child.signature.check == CRASH
-            && child.signature.name.is_some()
-            && [&self.lead].into_iter().chain(&self.others).any(is_its_exit)
+    pub(crate) fn signatures(&self) -> Vec<Signature> {
+        self.failures().map(|failure| failure.signature.clone()).collect()
+    }
+
+    /// Whether `crash` and a crash of the group are the ends of a node and of its child process, by the same
+    /// signal. A wrapper shell exits like that when its child dies.
+    fn has_same_end(&self, crash: &Failure) -> bool {
+        self.failures().any(|own| {
+            [own, crash].iter().all(|it| it.signature.check == CRASH)
+                && own.node == crash.node
+                && own.signature.name.is_some() != crash.signature.name.is_some()
+                && own.ended() == crash.ended()
+        })
     }
 
     /// Whether a failure with the signature `other` probably has the same cause as this group.
     fn shares_cause_with(&self, other: &Signature) -> bool {
         let lead = &self.lead.signature;
         match other.check.as_str() {
-            CRASH => {
-                lead.ended.is_none()
-                    && (*lead == Signature { ended: None, ..other.clone() }
-                        || announces(lead, other))
-            }
+            CRASH => other.message.is_some() && *lead == Signature { ended: None, ..other.clone() },
             RECOVERY if other.follows_exit() => {
-                self.signatures().iter().any(|own| own.ended == other.ended)
+                self.failures().any(|own| own.ended() == other.ended.as_ref())
             }
             RECOVERY => lead.check == RECOVERY,
             // Broken consensus shows in the logs, in the status and in the history of the same run.
@@ -155,6 +135,8 @@ impl FailureGroup {
             _ if lead.has_anomaly(&[WENT_BACK]) || other.has_anomaly(&[WENT_BACK]) => {
                 lead.anomaly == other.anomaly
             }
+            // Detection leaves out the keys with a loss, so this result is about another key.
+            _ if lead.is_loss() && other.has_anomaly(&[IMPOSSIBLE_RESULT]) => false,
             _ if lead.is_stale_read() => is_form_of_staleness(other),
             _ => lead.is_wrong_data() && other.is_wrong_data() && !other.is_stale_read(),
         }
@@ -173,14 +155,8 @@ mod tests {
             ..Failure::new(Signature::example(fields), None, String::new())
         };
         let count = |offset, has_exit: bool| {
-            let exit = has_exit.then(|| at(&format!("{panic}, ended = 'SIGABRT'"), 5));
-            group_failures(
-                [at(panic, 5), at("check = 'crash', message = 'stopping'", offset)]
-                    .into_iter()
-                    .chain(exit)
-                    .collect(),
-            )
-            .len()
+            let crash = Failure { exit: has_exit.then(|| "SIGABRT".to_owned()), ..at(panic, 5) };
+            group_failures(vec![crash, at("check = 'crash', message = 'stopping'", offset)]).len()
         };
         assert_eq!([count(9, true), count(1, true), count(9, false)], [1, 2, 2]);
     }
@@ -216,8 +192,6 @@ mod tests {
                 "recovery"
             ]
         );
-        let panic = "check = 'crash', message = 'panic: gone', location = 'main.f'";
-        assert_eq!(grouped(&["check = 'crash', message = 'panic: gone; id=#'", panic]).len(), 1);
-        assert_eq!(grouped(&["check = 'crash', message = 'panic: gone twice'", panic]).len(), 2);
+        assert_eq!(grouped(&["anomaly = 'lost-write'", "anomaly = 'impossible-result'"]).len(), 2);
     }
 }

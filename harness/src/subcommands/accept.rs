@@ -116,6 +116,7 @@ pub(crate) fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
         .filter(|_| args.leave_out.is_empty())
         .map_or(&args.leave_out, |old| &old.leave_out)
         .clone();
+    entry.check_silent_crash().map_err(BadUsage)?;
     needs.iter().try_for_each(|needs| entry.check_width(needs)).map_err(BadUsage)?;
     let entry = file.add(entry, replaced.map(|old| old.issue.as_str()))?;
     let mut text = lines(&entry, needs.map(|needs| needs.to_string()));
@@ -139,8 +140,6 @@ fn covering<'a>(given: &KeptTest, accepted: &'a Accepted) -> Option<&'a Entry> {
         Some(Evidence {
             conditions,
             failures: [&finding.failures[..], &finding.consequences].concat(),
-            // The file does not say whether its run has ruled out a loss.
-            possible_losses: finding.failures.clone(),
             ..Evidence::default()
         })
     })?;

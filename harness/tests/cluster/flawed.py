@@ -36,6 +36,11 @@ def serve(ip: str, port: str, data: str, switch: str) -> None:
             sys.exit("the segment has vanished")
         if switch == "waits-for-a-core" and is_restarted:
             start_slowly()
+        if switch == "segfaults-at-sigterm" and not is_restarted:
+            signal.signal(signal.SIGTERM, lambda *_: os.kill(os.getpid(), signal.SIGSEGV))
+        if switch == "buffers-a-fatal-line":
+            signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
+            print("FATAL the log went backwards")
         server = socket.create_server((ip, int(port)))
         while True:
             with server.accept()[0] as client:
@@ -46,6 +51,9 @@ def serve(ip: str, port: str, data: str, switch: str) -> None:
                 except (OSError, ValueError) as error:
                     if switch == "gives-up" and "No space left" in str(error):
                         os._exit(1)
+                    if switch.startswith("disk-signal") and "No space left" in str(error):
+                        print(error if "quotes" in switch else "giving up", flush=True)
+                        os.kill(os.getpid(), signal.Signals[switch.split("-")[-1]])
                     if switch.startswith("disk-panic") and getattr(error, "errno", 0) in (5, 28):
                         assert isinstance(error, OSError)
                         quote = f"{error.strerror} (os error {error.errno})"
@@ -94,7 +102,7 @@ def answer(
         stored = reread(log)
         if switch == "rereads-and-verifies" and stored != registers:
             print("FATAL: the log is damaged", flush=True)
-            os.abort()
+            os._exit(1)
         return {"type": "ok", "value": stored.get(key)}
     if function is None:
         return {"type": "ok", "leads": True}

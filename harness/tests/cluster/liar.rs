@@ -20,7 +20,7 @@ pub(crate) fn node(switch: &str, number: &str, ip: &str) -> ! {
     match (switch, number) {
         ("logs-fatal", "2") => eprintln!("CRITICAL:raft:two leaders in term 4"),
         ("exits", "2") => std::process::exit(7),
-        _ => eprintln!("[ERROR] no answer from a peer"),
+        _ => eprintln!("[WARN] no answer from a peer"),
     }
     loop {
         std::thread::park();

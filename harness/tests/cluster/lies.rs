@@ -163,7 +163,7 @@ fn run(&(_, switch, options, code, texts): &Case) {
     if switch == "logs-fatal" {
         let report = dir.only_run().text("report.html");
         assert!(
-            report.contains("<code>[ERROR] no answer from a peer</code>"),
+            report.contains("<code>[WARN] no answer from a peer</code>"),
             "a line without a time"
         );
     }

@@ -161,7 +161,7 @@ expect 255 $tiny --world sealed; said 'more than 300 open files'
 sed -i '1i import os, threading; threading.Timer(1, lambda: os.system("truncate -s 2G large") and os._exit(1)).start()' store.py
 sed -i '/^pool/d' store.py
 ulimit -f 1000000
-expect 255 $tiny --world sealed --time-limit 3s; said 'hard limit on file size'
+expect 1 $tiny --world sealed --time-limit 3s; said 'hard limit on file size'
 "#;
 
 const FOLDERS: &str = r#"

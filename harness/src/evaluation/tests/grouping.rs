@@ -137,10 +137,20 @@ fn a_row_quotes_and_repeats_the_same_run() {
 }
 
 #[test]
+fn an_experiment_without_the_failure_of_its_finding_shows_another_defect() {
+    for (first, other) in [(PANIC, &[DOWN][..]), (DOWN, &[PANIC]), (DOWN, &[DOWN, PANIC])] {
+        let mut campaign = campaign([run(&[first])]);
+        let about = FailureId { run: campaign.journal.runs[0].id, index: 0 };
+        campaign.journal.runs.push(follow_up(RunPurpose::Experiment(about), other));
+        assert_eq!((finished(&campaign).findings.len(), code(&campaign)), (2, 1));
+    }
+}
+
+#[test]
 fn another_failure_in_an_experiment_counts_once_the_first_failure_is_accepted() {
     let mut campaign = campaign([run(&[LOST]), run(&[])]);
     let about = FailureId { run: campaign.journal.runs[0].id, index: 0 };
-    campaign.journal.runs.push(follow_up(RunPurpose::Experiment(about), &[PANIC]));
+    campaign.journal.runs.push(follow_up(RunPurpose::Experiment(about), &[LOST, PANIC]));
     let [item] = &finished(&campaign).items[..] else {
         panic!("the crash is listed with the lost write")
     };

@@ -7,6 +7,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::*;
+use crate::acceptance::EntrySignatures;
 use crate::failure::{FaultsAndSettings, Signature, Trigger};
 use crate::outcome::{Explanation, FailureId};
 
@@ -140,6 +141,67 @@ fn a_run_with_an_unaccepted_failure_never_leaves_exit_code_0() {
         spoiled_passes > 50,
         "only {spoiled_passes} campaigns passed before the failure was added"
     );
+}
+
+/// Failures that look alike, or that may follow from each other.
+const RELATED: [&str; 16] = [
+    "check = 'crash', message = 'KeyError: gauge', location = 'report in metrics.py'",
+    "check = 'crash', message = 'AssertionError', location = 'apply in log.py:7'",
+    "check = 'crash', message = 'Error: no entry', location = 'replay in wal/index.js'",
+    "check = 'crash', message = 'Error: no entry', location = 'replay in raft/index.js'",
+    "check = 'crash', message = 'Error: no entry', ended = 'status 1'",
+    "check = 'crash', ended = 'SIGSEGV'",
+    "check = 'recovery', asked = 'status', ended = 'status 1'",
+    "check = 'recovery', asked = 'status', message = 'timeout'",
+    "check = 'progress'",
+    "check = 'replicas'",
+    "check = 'linearizable', workload = 'register', anomaly = 'lost-write'",
+    "check = 'linearizable', workload = 'register', anomaly = 'vanished-write'",
+    "check = 'linearizable', workload = 'register', anomaly = 'replica-behind'",
+    "check = 'linearizable', workload = 'register', anomaly = 'went-back'",
+    "check = 'linearizable', workload = 'register', anomaly = 'stale-read'",
+    "check = 'linearizable', workload = 'register', anomaly = 'impossible-result'",
+];
+
+#[test]
+fn an_unlisted_failure_in_a_run_of_an_accepted_bug_never_gives_exit_code_0() {
+    let mut spoiled_passes = 0;
+    for seed in 0..SEEDS {
+        let rng = &mut ChaCha8Rng::seed_from_u64(seed);
+        let mut all = RELATED;
+        all.shuffle(rng);
+        let (shown, unlisted) = all.split_at(rng.random_range(1..4));
+        // The entry that `accept` writes for a finding with these failures.
+        let mut listed = EntrySignatures::default();
+        listed.add(&Vec::from_iter(shown.iter().copied().map(Signature::example)));
+        let entry = Entry {
+            failures: listed.failures,
+            consequences: listed.consequences,
+            is_documented: rng.random(),
+            ..Entry::example(&["kill"], &[])
+        };
+        if entry.check_silent_crash().is_err() {
+            continue;
+        }
+        let code_with = |failed: RunOutcome| {
+            let mut campaign = campaign([run(&[]), run(shown), failed]);
+            campaign.accepted.entries = vec![entry.clone()];
+            code(&campaign)
+        };
+        assert_eq!(code_with(run(shown)), 0, "seed {seed}: one entry must be enough");
+        for added in unlisted {
+            let mut failed = run(&[shown, &[*added]].concat());
+            // Grouping may take the failure for a consequence of the accepted bug.
+            if rng.random() {
+                failed.failures.iter_mut().for_each(|it| it.group = 0);
+                failed.evidence.consequences =
+                    vec![(Signature::example(added), vec![Signature::example(shown[0])])];
+            }
+            assert_ne!(code_with(failed), 0, "seed {seed}: {shown:?} hides {added}");
+            spoiled_passes += 1;
+        }
+    }
+    assert!(spoiled_passes > 3_000, "only {spoiled_passes} failures were added");
 }
 
 #[test]

@@ -1,39 +1,33 @@
 //! Links the failures of nodes to the crash that caused them. Pure.
 //!
-//! A panic often ends only one thread. The process then panics elsewhere too, exits, spins, or stays
-//! alive without serving. All of that is one defect. Another node's failure is linked only if so many nodes
-//! have crashed that no majority is left.
+//! A panic often ends only one thread. The process then exits, spins, or stays alive without serving.
+//! Another node's failure is linked only if so many nodes have crashed that no majority is left. The links
+//! put these failures on one page, and have no effect on whether a failure is accepted.
 
 use std::collections::BTreeMap;
 
 use record::NodeId;
 
-use crate::failure::{CRASH, Failure, RECOVERY, Signature};
+use crate::failure::{Failure, RECOVERY, Signature};
 
-/// Sets [`Failure::caused_by`] of each exit, endless loop and failed recovery in a run with this number of `nodes`.
-/// The log lines of one process are already linked to each other.
+/// Sets [`Failure::caused_by`] of each endless loop and failed recovery in a run with this number of `nodes`.
 pub(super) fn link_to_crashes(failures: &mut [Failure], nodes: u16) {
-    let is_exit = |it: &Failure| it.signature.check == CRASH && it.signature.ended.is_some();
-    // The first crash of each node's last process. Without such a log line, the exit itself is the crash.
-    let crashes = failures
-        .iter()
-        .filter(|it| is_exit(it))
-        .chain(failures.iter().filter(|it| it.is_first_of_last_process));
-    let crashes: BTreeMap<NodeId, Signature> =
-        crashes.filter_map(|it| Some((it.node?, it.signature.clone()))).collect();
-    let exits = failures.iter().filter(|it| is_exit(it) && it.signature.name.is_none());
-    let exits = BTreeMap::from_iter(exits.filter_map(|it| it.node.zip(it.signature.ended.clone())));
+    // The crash that has ended each node's last process, or else the first crash of that process.
+    let first = failures.iter().filter(|it| it.is_first_of_last_process);
+    let exits = failures.iter().filter(|it| it.exit.is_some());
+    let crashes =
+        first.chain(exits.clone()).filter_map(|it| Some((it.node?, it.signature.clone())));
+    let crashes: BTreeMap<NodeId, Signature> = crashes.collect();
+    let exits = BTreeMap::from_iter(exits.filter_map(|it| it.node.zip(it.exit.clone())));
     let is_majority = |count: usize| count * 2 >= usize::from(nodes);
 
-    for failure in failures.iter_mut().filter(|it| it.signature.is_standstill() || is_exit(it)) {
+    for failure in failures.iter_mut().filter(|it| it.signature.is_standstill()) {
         let is_recovery = failure.signature.check == RECOVERY;
         failure.caused_by = match failure.node.and_then(|node| crashes.get(&node)) {
-            Some(own) => Vec::from_iter(Some(own.clone()).filter(|own| *own != failure.signature)),
+            Some(own) => vec![own.clone()],
             // If every node answers its status and the cluster still does not serve, no node is to blame
             // but the one that has crashed.
-            None if failure.signature.is_standstill() && failure.node.is_none()
-                || is_recovery && is_majority(crashes.len()) =>
-            {
+            None if failure.node.is_none() || is_recovery && is_majority(crashes.len()) => {
                 crashes.values().cloned().collect()
             }
             None => Vec::new(),
@@ -64,56 +58,44 @@ pub(super) fn without_duplicates(failures: Vec<Failure>) -> Vec<Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::acceptance::{Accepted, Entry};
-    use crate::failure::Evidence;
     use crate::grouping::group_failures;
 
     const PANIC: &str = "check = 'crash', message = 'panicked: x'";
-    const EXIT: &str = "check = 'crash', message = 'panicked: y', ended = 'status 101'";
+    const SIGNAL: &str = "check = 'crash', ended = 'SIGSEGV'";
     const LOOP: &str = "check = 'progress'";
     const DEAF: &str = "check = 'recovery', asked = 'status', message = 'timeout'";
 
-    /// The number of findings in a run of three nodes, and the number that remain if `PANIC` is accepted
-    /// by an entry that also lists the hangs as consequences.
-    fn counts(failures: &[(&str, &str)]) -> (usize, usize) {
-        let mut failures = Vec::from_iter(failures.iter().map(|(node, signature)| Failure {
-            is_first_of_last_process: *signature == PANIC,
-            ..Failure::new(
-                Signature::example(signature),
-                node.to_string().try_into().ok(),
-                String::new(),
-            )
+    /// The sizes of the groups of failures in a run of three nodes.
+    fn groups(failures: &[(&str, &str)]) -> Vec<usize> {
+        let mut failures = Vec::from_iter(failures.iter().map(|(node, fields)| {
+            let signature = Signature::example(fields);
+            Failure {
+                is_first_of_last_process: *fields == PANIC,
+                exit: signature.ended.clone(),
+                ..Failure::new(signature, node.to_string().try_into().ok(), String::new())
+            }
         }));
         link_to_crashes(&mut failures, 3);
-        let failures = without_duplicates(failures);
-        let mut run = Evidence::example(&[], &[]);
-        run.set_failures(&failures);
-        run.conditions.nodes = Some(3);
-        let entry = Entry {
-            consequences: [DEAF, LOOP].map(Signature::example).into(),
-            ..Entry::example(&[], &[PANIC])
-        };
-        (group_failures(failures).len(), Accepted { entries: vec![entry] }.remaining(&run).len())
+        group_failures(without_duplicates(failures)).iter().map(|it| it.others.len() + 1).collect()
     }
 
     #[test]
-    fn the_exit_and_the_failed_recovery_of_a_node_belong_to_its_panic() {
-        assert_eq!(counts(&[("n1", DEAF), ("n1", PANIC)]), (1, 0));
-        assert_eq!(counts(&[("n1", DEAF), ("n1", EXIT), ("n1", PANIC)]), (1, 0));
-        assert_eq!(counts(&[("", DEAF), ("n1", PANIC)]), (1, 0));
+    fn the_failed_recovery_of_a_node_belongs_to_its_exit_or_else_to_its_panic() {
+        assert_eq!(groups(&[("n1", DEAF), ("n1", PANIC)]), [2]);
+        assert_eq!(groups(&[("", DEAF), ("n1", PANIC)]), [2]);
+        assert_eq!(groups(&[("n1", DEAF), ("n1", SIGNAL), ("n1", PANIC)]), [1, 2]);
     }
 
     #[test]
     fn an_endless_loop_belongs_to_a_panic_unless_another_node_spins() {
-        let with_spin = |node| counts(&[(node, LOOP), ("n1", PANIC)]);
-        assert_eq!(["n1", "", "n2"].map(with_spin), [(1, 0), (1, 0), (2, 1)]);
+        let with_spin = |node| groups(&[(node, LOOP), ("n1", PANIC)]).len();
+        assert_eq!(["n1", "", "n2"].map(with_spin), [1, 1, 2]);
     }
 
     #[test]
     fn the_hang_of_another_node_belongs_to_a_panic_only_if_no_majority_is_left() {
-        assert_eq!(counts(&[("n2", DEAF), ("n1", PANIC)]), (2, 1));
-        assert_eq!(counts(&[("n1", DEAF), ("n2", DEAF), ("n1", PANIC)]), (2, 1));
-        assert_eq!(counts(&[("n1", DEAF), ("n2", DEAF), ("n1", EXIT), ("n1", PANIC)]), (2, 1));
-        assert_eq!(counts(&[("n3", DEAF), ("n1", PANIC), ("n2", PANIC)]), (1, 0));
+        assert_eq!(groups(&[("n2", DEAF), ("n1", PANIC)]), [1, 1]);
+        assert_eq!(groups(&[("n1", DEAF), ("n2", DEAF), ("n1", PANIC)]), [1, 1]);
+        assert_eq!(groups(&[("n3", DEAF), ("n1", PANIC), ("n2", PANIC)]), [2]);
     }
 }

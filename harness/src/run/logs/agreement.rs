@@ -61,6 +61,8 @@ struct Scan {
     conflict: Option<[Statement; 2]>,
     /// Why some statements were not compared.
     error: Option<io::Error>,
+    /// The node of a line that was too long to be compared.
+    too_long: Option<NodeId>,
 }
 
 /// The check for the rule `name`. Its verdict is unknown if no line matches, because a pattern with a typo
@@ -71,6 +73,10 @@ pub(crate) fn check(name: &str, rule: &AgreementRule, logs: &[NodeLog]) -> Check
         Scan { conflict: Some(conflict), .. } => violation(&name, rule, logs, conflict),
         Scan { error: Some(error), .. } => Check {
             reason: Some(format!("cannot keep the keys of the rule in a temporary file: {error}")),
+            ..Check::new(&name, Verdict::Unknown, "not all log lines were compared".to_owned())
+        },
+        Scan { too_long: Some(node), .. } => Check {
+            reason: Some(format!("{node} logged a line of more than 32 MiB; log a hash instead")),
             ..Check::new(&name, Verdict::Unknown, "not all log lines were compared".to_owned())
         },
         Scan { lines: 0, .. } => Check {
@@ -98,7 +104,11 @@ fn scan(rule: &AgreementRule, logs: &[NodeLog], keys_max: usize) -> Scan {
     let folder = logs.first().and_then(|log| log.path.parent()).unwrap_or(Path::new(""));
     let mut table = KeyTable::new(folder, keys_max, 0);
     let compared = logs.iter().enumerate().try_for_each(|(position, log)| {
-        for Line { offset, text, .. } in log.whole_lines() {
+        for Line { offset, text, is_shortened, .. } in log.whole_lines() {
+            if is_shortened {
+                scan.too_long = Some(log.node);
+                continue;
+            }
             for (fact, LoggedFact { key, value }) in rule.facts(&text).enumerate() {
                 let time = (log.time_at)(offset);
                 if log.is_outside_of_cluster(offset, time) {
@@ -214,15 +224,16 @@ impl NodeLog {
         };
         let cuts = self.process_starts.iter().copied().chain([length]);
         let cuts = BTreeSet::from_iter(cuts.filter(|offset| !is_line_start(*offset)));
-        let mut lines =
-            log_lines::all(&self.path).take_while(move |it| it.offset < length).peekable();
+        let mut lines = log_lines::long_since(&self.path, 0)
+            .take_while(move |it| it.offset < length)
+            .peekable();
         std::iter::from_fn(move || {
             let line = lines.next()?;
             let end = lines.peek().map_or(length, |next| next.offset);
             Some(match cuts.range(line.offset + 1..=end).next_back() {
                 None => Some(line),
                 // The first line of the next process continues the line that was cut short.
-                Some(&cut) if cut < end => log_lines::since(&self.path, cut).next(),
+                Some(&cut) if cut < end => log_lines::long_since(&self.path, cut).next(),
                 Some(_) => None,
             })
         })
@@ -247,7 +258,7 @@ fn violation(
     let mut operations = Vec::new();
     for (label, Statement { log, offset, fact, time, .. }) in ["A", "B"].into_iter().zip(conflict) {
         let NodeLog { node, path, .. } = &logs[log];
-        let line = log_lines::since(path, offset).next().map(|it| it.text).unwrap_or_default();
+        let line = log_lines::long_since(path, offset).next().map(|it| it.text).unwrap_or_default();
         let fact = rule
             .facts(&line)
             .nth(fact)
@@ -332,6 +343,20 @@ mod tests {
     }
 
     #[test]
+    fn long_lines_are_compared_whole_or_make_the_check_unknown() {
+        let folder = tempfile::tempdir().unwrap();
+        let verdict = |length: usize, end: &str| {
+            let half = "a".repeat(length / 2);
+            let first = format!("9.5 applied 1 {half}a{half}\n");
+            let second = format!("10.25 applied 1 {half}{end}{half}\n");
+            check("rule", &rule(APPLIED), &logs(&folder, &[&first, &second])).verdict
+        };
+        assert_eq!(verdict(300_000, "a"), Verdict::Valid);
+        assert_eq!(verdict(300_000, "b"), Verdict::Invalid);
+        assert_eq!(verdict(33 << 20, "b"), Verdict::Unknown);
+    }
+
+    #[test]
     fn a_wiped_node_counts_again_once_it_has_rejoined() {
         let folder = tempfile::tempdir().unwrap();
         let mut logs = logs(&folder, &["leader at 1\n", "leader at 2\n|leader at 1\n"]);
@@ -355,7 +380,7 @@ mod tests {
             offset
         });
         for keys_max in [2, 1_000] {
-            let Scan { lines, keys, conflict, error } = scan(&rule(APPLIED), &logs, keys_max);
+            let Scan { lines, keys, conflict, error, .. } = scan(&rule(APPLIED), &logs, keys_max);
             assert!(error.is_none(), "{error:?}");
             assert_eq!(reads.take(), 300);
             assert_eq!((lines, keys, conflict.unwrap()[1].offset), (600, 300, 70 * 14));

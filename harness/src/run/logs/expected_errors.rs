@@ -8,17 +8,24 @@ use serde::{Deserialize, Serialize};
 /// The parts of a log in which a healthy node may write alarming lines. Offsets are in bytes.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(in crate::run) struct Expected {
-    /// Errors and fatal lines are expected here, because the node's disk has failed.
+    /// Errors are expected here, because the node's disk has failed.
     pub(in crate::run) after_disk_faults: Vec<Range<u64>>,
-    /// The injected errors that excuse a Rust panic in those parts, if its message quotes one.
+    /// The injected errors that excuse a crash in those parts, if its message quotes one.
     #[serde(skip)]
     pub(in crate::run) disk_errors: Vec<Errno>,
-    /// Fatal lines are expected from here on, because the node was removed or is shut down.
-    pub(in crate::run) end_from: Option<u64>,
+    /// The output of each process that has made an ordinary exit after a disk fault.
+    #[serde(default)]
+    pub(in crate::run) gave_up: Vec<Range<u64>>,
     /// Errors are expected outside of this part; none if the system must never log one.
     pub(in crate::run) errors_outside: Option<Range<u64>>,
     /// The offsets at which the node's processes began to log, in ascending order.
     pub(in crate::run) process_starts: Vec<u64>,
+}
+
+impl Expected {
+    pub(in crate::run) fn is_after_disk_fault(&self, offset: u64) -> bool {
+        self.after_disk_faults.iter().any(|part| part.contains(&offset))
+    }
 }
 
 /// The errors that are expected of one node. Offsets are bytes of the node's log.
@@ -34,8 +41,8 @@ pub(in crate::run) struct ExpectedErrors {
     outlived_since: Option<u64>,
     /// The offset at which each of the node's processes started.
     starts: Vec<u64>,
-    /// The offset since which the node may end with a fatal line.
-    may_end_since: Option<u64>,
+    /// See [`Expected::gave_up`].
+    pub(in crate::run) gave_up: Vec<Range<u64>>,
     /// The part before the first fault, for a system that may log errors under faults.
     pub(in crate::run) quiet: Option<Range<u64>>,
 }
@@ -63,21 +70,11 @@ impl ExpectedErrors {
         self.after_faults.extend(self.outlived_since.take().map(|since| since..offset));
     }
 
-    /// Notes that the node may end with a fatal line from this offset on.
-    pub(in crate::run) fn may_end(&mut self, offset: u64) {
-        self.may_end_since.get_or_insert(offset);
-    }
-
-    /// The same from the start of the current process on.
-    pub(in crate::run) fn may_have_ended(&mut self) {
-        self.may_end(self.starts.last().copied().unwrap_or(0));
-    }
-
     pub(in crate::run) fn expected(&self) -> Expected {
         Expected {
             after_disk_faults: self.parts(),
             disk_errors: self.disk_errors.clone(),
-            end_from: self.may_end_since,
+            gave_up: self.gave_up.clone(),
             errors_outside: self.quiet.clone(),
             process_starts: self.starts.clone(),
         }

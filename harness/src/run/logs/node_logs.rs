@@ -12,7 +12,7 @@ use crate::failure::Failure;
 
 /// Most characters of a line around a crash.
 const LINE_MAX: usize = 240;
-/// Stands between an exception and the function that raised it.
+/// Stands between a crash and its function.
 pub(super) const RAISED_IN: &str = " [in ";
 /// Stands between the first line of a crash and the rest of its message.
 pub(super) const CONTINUED: &str = " | ";

@@ -2,7 +2,7 @@
 
 mod agreement_logs;
 mod control;
-mod crashed_children;
+mod crash_signals;
 mod ends;
 mod notes;
 mod restarts;
@@ -18,6 +18,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
+use logs::fatal_lines::ABORTED;
 use parking_lot::{Mutex, MutexGuard};
 use platform::disk::{Disk, Disks, Usage};
 use platform::machine::{own_tmp, short_path};
@@ -34,7 +35,6 @@ pub use self::control::ClusterControl;
 pub(crate) use self::services::{REPORT_INTERVAL, WAITING};
 use super::first_change::demote_and_promote;
 use crate::failure::Failure;
-use crate::run::logs::crashes::is_disk_panic;
 use crate::run::logs::expected_errors::{Expected, ExpectedErrors};
 use crate::run::prepare::upgrade::{NodeProgram, NodePrograms, Upgrade};
 use crate::run::process::overtime;
@@ -134,7 +134,8 @@ pub struct Cluster {
     pub(in crate::run) interventions: Mutex<Vec<std::time::Instant>>,
     expected_errors: Mutex<BTreeMap<NodeId, ExpectedErrors>>,
     notes: Mutex<Option<notes::NotesFile>>,
-    crashed_children: Mutex<Vec<Failure>>,
+    /// The processes and child processes that have died of a crash signal.
+    crashes: Mutex<Vec<Failure>>,
     /// The length of the log of each node at its latest start.
     log_starts: Mutex<BTreeMap<NodeId, u64>>,
     /// The nodes that believed that they lead when all were last asked.
@@ -185,7 +186,7 @@ impl Cluster {
             interventions: Mutex::default(),
             expected_errors: Mutex::default(),
             notes: Mutex::default(),
-            crashed_children: Mutex::default(),
+            crashes: Mutex::default(),
             log_starts: Mutex::default(),
             known_leaders: Mutex::default(),
             known_positions: Mutex::default(),
@@ -458,7 +459,7 @@ impl Cluster {
     /// Kills a node that has given up on its disk with a Rust panic, and returns whether it did. Such
     /// a panic may end only its thread, and leave a process that serves nothing.
     fn end_after_disk_panic(&self, node: NodeId) -> bool {
-        let (expected, log) = (self.expected(node), self.log(node));
+        let expected = self.expected(node);
         let process = self.platform.process();
         if expected.disk_errors.is_empty()
             || !self.with_expected_errors(node, |expected| expected.may_give_up())
@@ -467,9 +468,7 @@ impl Cluster {
             return false;
         }
         self.flush_log(node);
-        let start = self.log_starts.lock().get(&node).copied().unwrap_or(0);
-        if !report::log_lines::since(&log, start).any(|line| is_disk_panic(&log, &line, &expected))
-        {
+        if !self.read_log(node, |log| log.has_disk_panic(&expected)) {
             return false;
         }
         self.killed().insert(node);
@@ -490,7 +489,13 @@ impl Cluster {
         self.system.may_end_with(status)
             || service.is_finished_by(status)
             || self.restarts_after(node, status)
-            || (may_give_up && self.system.gives_up_with(status))
+            || (may_give_up && self.restarts_after_disk_fault(status))
+    }
+
+    /// Whether a node that has ended in this way after a disk fault is started again. An abort is still
+    /// a failure unless the node's last words excuse it; see [`Cluster::is_crash`].
+    fn restarts_after_disk_fault(&self, status: i32) -> bool {
+        status == ABORTED || self.system.gives_up_with(status)
     }
 
     pub(in crate::run) fn restart(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
@@ -507,7 +512,6 @@ impl Cluster {
     /// Kills a node outside of the plan of faults. Its end is no failure.
     pub(in crate::run) fn kill(&self, node: NodeId) -> Result<(), PlatformError> {
         self.killed().insert(node);
-        self.with_expected_errors(node, ExpectedErrors::may_have_ended);
         self.platform.process().kill(node).map(drop)
     }
 
@@ -578,7 +582,9 @@ impl Cluster {
         if let Some(disk) = disk {
             disk.begin_phase(Usage::AtStart);
         }
-        self.note_crashed_children(node);
+        if !self.is_of_earlier_release && self.log_starts.lock().contains_key(&node) {
+            self.note_end(node, self.platform.process().state(node));
+        }
         let offset = self.log_length(node);
         self.with_expected_errors(node, |expected| expected.started(offset));
         // A node has no log before its first start.

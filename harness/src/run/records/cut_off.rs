@@ -34,8 +34,11 @@ pub(in crate::run) struct NodeNotes {
     pub(in crate::run) expected: Expected,
     /// Whether the node has lost its data, so that its terms may have begun anew.
     pub(in crate::run) was_wiped: bool,
-    /// The failure of a node that has exited by itself.
+    /// The failure of a node that has made an ordinary exit by itself.
     pub(in crate::run) exit: Option<Failure>,
+    /// The node's processes that have died of a crash signal.
+    #[serde(default)]
+    pub(in crate::run) crashes: Vec<Failure>,
 }
 
 /// Reads the run in `folder`. If the run was cut off, its facts get the failures of its nodes.
@@ -74,20 +77,24 @@ pub(in crate::run) fn find_failures(folder: &Path) -> anyhow::Result<Vec<Failure
     let mut notes: BTreeMap<u16, NodeNotes> = serde_json::from_slice(&notes).unwrap_or_default();
     let (mut failures, mut logs) = (Vec::new(), Vec::new());
     for node in (1..=recorded_run::info(folder)?.nodes).map(NodeId) {
-        let Some(NodeNotes { mut expected, was_wiped, exit }) = notes.remove(&node.0) else {
-            failures.extend(defects_in_log(folder, node, &faults, rules));
+        let Some(NodeNotes { mut expected, was_wiped, exit, crashes: mut ends }) =
+            notes.remove(&node.0)
+        else {
+            failures.extend(crashes_in_log(folder, node, &faults, rules));
             continue;
         };
         // A fault that is still in force might have excused the exit when it was healed.
         let is_in_force = |it: &FaultRecord| it.targets.contains(&node) && it.healed_time.is_none();
         let has_failing_disk = expected.after_disk_faults.iter().any(|it| it.end == u64::MAX);
-        failures.extend(exit.filter(|_| !has_failing_disk && !faults.iter().any(is_in_force)));
+        ends.extend(exit.filter(|_| !has_failing_disk && !faults.iter().any(is_in_force)));
+        // The last process might still have made the ordinary exit that excuses its fatal lines.
+        expected.gave_up.push(expected.process_starts.last().copied().unwrap_or(0)..u64::MAX);
         expected.disk_errors = DISK_ERRORS.into();
         if !rules.never_has_errors() {
             expected.errors_outside.get_or_insert(0..0);
         }
         let path = folder.join(format!("nodes/{node}/log"));
-        failures.extend(crashes::in_log(node, &path, &expected, rules));
+        failures.extend(crashes::of_node(node, &path, ends, &expected, rules));
         let arrival = node_log::arrival_times(folder, node);
         logs.extend((!was_wiped).then(|| NodeLog {
             node,
@@ -108,9 +115,9 @@ pub(in crate::run) fn find_failures(folder: &Path) -> anyhow::Result<Vec<Failure
 /// The errors that a disk fault may have injected.
 const DISK_ERRORS: [Errno; 2] = [Errno::ENOSPC, Errno::EIO];
 
-/// The lines in the log of `node` that are a failure under any fault, such as a panic. Only the aborted
-/// harness knew where in the log a fault excuses errors and fatal lines, so these lines are ignored.
-fn defects_in_log(
+/// The crashes in the log of `node`. Only the aborted harness knew where in the log a fault excuses
+/// errors, and which processes gave up on their disks, so those lines are ignored.
+fn crashes_in_log(
     folder: &Path,
     node: NodeId,
     faults: &[FaultRecord],
@@ -119,8 +126,7 @@ fn defects_in_log(
     let log = folder.join(format!("nodes/{node}/log"));
     let offsets = Vec::from_iter(log_lines::all(&log).map(|line| line.offset));
     let arrival = node_log::arrival_times(folder, node);
-    let mut expected =
-        Expected { end_from: Some(0), errors_outside: Some(0..0), ..Expected::default() };
+    let mut expected = Expected { errors_outside: Some(0..0), ..Expected::default() };
     let own = faults.iter().filter(|fault| fault.targets.contains(&node));
     for (class, began) in own.filter_map(|it| FaultClass::of(&it.kind).zip(it.installed_time)) {
         let lines = offsets.partition_point(|it| arrival(*it).is_some_and(|it| it <= began));
@@ -129,12 +135,15 @@ fn defects_in_log(
             expected.process_starts.push(offset);
         }
         if [FaultClass::DiskFull, FaultClass::DiskError].contains(&class) {
-            expected.after_disk_faults.push(offset..u64::MAX);
             expected.disk_errors = DISK_ERRORS.into();
+        }
+        if [FaultClass::DiskFull, FaultClass::DiskError, FaultClass::DamagedFile].contains(&class) {
+            expected.after_disk_faults.push(offset..u64::MAX);
+            expected.gave_up.push(offset..u64::MAX);
         }
     }
     expected.process_starts.sort_unstable();
-    crashes::in_log(node, &log, &expected, rules)
+    crashes::of_node(node, &log, Vec::new(), &expected, rules)
 }
 
 #[cfg(test)]
@@ -157,11 +166,11 @@ mod tests {
         let explains = |kind: &str, time| {
             let mut fault = fixtures::fault(kind, FaultOutcome::Installed);
             (fault.targets, fault.installed_time) = (vec![node], Some(time));
-            let found = defects_in_log(folder.path(), node, &[fault], &LogRules::default());
+            let found = crashes_in_log(folder.path(), node, &[fault], &LogRules::default());
             Vec::from_iter(found.iter().map(|it| it.is_first_of_last_process))
         };
-        assert_eq!([explains("kill", 10), explains("pause", 30)], [[true], [true]]);
-        assert_eq!(explains("kill", 30), [false]);
+        assert_eq!([explains("kill", 10), explains("pause", 30)], [[true, false]; 2]);
+        assert_eq!(explains("kill", 30), [false; 2]);
         assert!(explains("disk-error", 10).is_empty());
     }
 }

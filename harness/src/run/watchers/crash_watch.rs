@@ -1,4 +1,4 @@
-//! `--stop-at-crash`: ends a run when a node panics or exits, because the verdict is certain then.
+//! `--stop-at-crash`: ends a run when a node logs a crash or exits, because the verdict is certain then.
 //!
 //! A node whose main thread has panicked often stays alive, and spins or answers nothing. The rest of
 //! its run can cost a search ten times as much as a healthy run.
@@ -12,7 +12,7 @@ use std::time::Duration;
 use platform::NodeId;
 use tokio::time::sleep;
 
-use crate::run::logs::crashes::DefectScanner;
+use crate::run::logs::crashes::CrashScanner;
 use crate::run::nodes::cluster::Cluster;
 use crate::run::prepare::resolved::ResolvedRun;
 
@@ -24,7 +24,7 @@ const LAST_WORDS: Duration = Duration::from_millis(250);
 pub(in crate::run) struct CrashWatch<'a> {
     options: &'a ResolvedRun,
     cluster: &'a Cluster,
-    scanners: BTreeMap<NodeId, DefectScanner>,
+    scanners: BTreeMap<NodeId, CrashScanner>,
     is_healed: bool,
     /// The node whose crash has ended the run.
     pub(in crate::run) crashed: Option<NodeId>,
@@ -76,7 +76,7 @@ impl<'a> CrashWatch<'a> {
                 self.cluster.flush_log(*node);
                 let scanner = self.scanners.entry(*node).or_default();
                 let expected = self.cluster.expected(*node);
-                scanner.finds_defect(&self.cluster.log(*node), &expected, description.log_rules())
+                scanner.finds_crash(&self.cluster.log(*node), &expected, description.log_rules())
             };
             let panicked = self.cluster.nodes().iter().copied().find(has_panicked);
             if let Some(node) = panicked.or_else(|| self.exited_node()) {

@@ -51,7 +51,7 @@ use self::operators::CommandOperators;
 use self::running_cluster::Tenancy;
 use crate::command::{ClientPrograms, shortened};
 use crate::own_load::TestCommands;
-use crate::service::StopFaults;
+use crate::service::{CRASH_STATUSES, StopFaults};
 use crate::{
     Adapter, Admin, BackgroundClients, BoxFuture, Client, ClockReading, CommandCall, FaultCommand,
     LogRules, NodeContext, NodeStatus, Nodes, OwnFault, ReplicaState, System, SystemOptions,
@@ -282,7 +282,8 @@ impl Nodes for Described {
     }
 
     fn gives_up_with(&self, status: i32) -> bool {
-        self.adapter.exits.disk_failure.as_ref().is_none_or(|known| known.contains(&status))
+        let listed = self.adapter.exits.disk_failure.as_ref();
+        listed.map_or(!CRASH_STATUSES.contains(&status), |listed| listed.contains(&status))
             || self.may_end_with(status)
     }
 

@@ -225,6 +225,7 @@ impl Adapter {
         let mut adapter: Adapter = from_bounded_toml(text)
             .map_err(|error| malformed(error.to_string().trim_end().into()))?;
         adapter.here = here.to_owned();
+        adapter.logs.project = here.to_owned();
         let is_translated = compose::naming(origin.as_ref()) == text;
         adapter
             .complete(origin)

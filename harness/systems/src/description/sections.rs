@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use images::{Stdin, TmpfsOptions, Ulimits};
@@ -341,6 +342,8 @@ pub struct LogRules {
     expected: Vec<Pattern>,
     errors: Errors,
     agree: BTreeMap<String, AgreementRule>,
+    #[serde(skip)]
+    pub(super) project: PathBuf,
 }
 
 /// The time in which a healthy node may log errors.
@@ -361,6 +364,12 @@ impl LogRules {
     /// Whether this line is never a violation.
     pub fn is_expected(&self, line: &str) -> bool {
         self.expected.iter().any(|pattern| pattern.0.is_match(line))
+    }
+
+    /// The folder of the adapter file. The paths in stack traces are taken relative to it.
+    #[doc(hidden)]
+    pub fn project(&self) -> &Path {
+        &self.project
     }
 
     /// The rules of `[logs.agree]`, by their names.

@@ -19,9 +19,6 @@ use super::{Cluster, OPERATOR_TIMEOUT, leaders};
 use crate::run::logs::expected_errors::ExpectedErrors;
 use crate::run::phases::recovery::has_caught_up;
 
-/// The exit statuses of a Rust program that panics: the usual one, and that with `panic = "abort"`.
-const PANIC_STATUSES: [i32; 2] = [101, 134];
-
 /// The cluster and its clients, as the nemesis controls them.
 pub struct ClusterControl {
     /// The nodes.
@@ -69,7 +66,6 @@ impl NodeControl for ClusterControl {
 
     fn excuse_end(&self, node: NodeId) {
         self.cluster.killed().insert(node);
-        self.cluster.with_expected_errors(node, ExpectedErrors::may_have_ended);
     }
 
     fn restart_joining(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
@@ -110,7 +106,7 @@ impl NodeControl for ClusterControl {
     }
 
     fn gives_up_with(&self, status: i32) -> bool {
-        self.cluster.system.gives_up_with(status)
+        self.cluster.restarts_after_disk_fault(status)
     }
 
     fn serves(&self, node: NodeId) -> bool {
@@ -182,10 +178,8 @@ impl NodeControl for ClusterControl {
     }
 
     fn note_disk_error(&self, node: NodeId, errno: i32) {
-        if PANIC_STATUSES.into_iter().any(|status| self.gives_up_with(status)) {
-            let error = Errno::from_raw(errno);
-            self.cluster.with_expected_errors(node, |expected| expected.disk_errors.push(error));
-        }
+        let error = Errno::from_raw(errno);
+        self.cluster.with_expected_errors(node, |expected| expected.disk_errors.push(error));
     }
 
     fn end_after_disk_panic(&self, node: NodeId) -> bool {

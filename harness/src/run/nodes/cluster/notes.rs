@@ -76,11 +76,17 @@ impl Cluster {
     fn note_exits(&self) {
         let crashed = self.crashed_nodes();
         for &node in &self.nodes {
-            let exit = match crashed.contains(&node).then(|| self.platform.process().state(node)) {
-                Some(ProcessState::Gone { status }) => Some(self.exit_failure(node, status)),
-                _ => None,
-            };
-            self.change_notes(node, |notes| notes.exit = exit);
+            let (mut exit, mut crashes) = (None, self.crashes_of(node));
+            match self.platform.process().state(node) {
+                ProcessState::Gone { status: Some(status) } if self.is_crash(node, status) => {
+                    crashes.push(self.exit_failure(node, Some(status)));
+                }
+                ProcessState::Gone { status } if crashed.contains(&node) => {
+                    exit = Some(self.exit_failure(node, status));
+                }
+                _ => {}
+            }
+            self.change_notes(node, |notes| (notes.exit, notes.crashes) = (exit, crashes));
         }
     }
 

@@ -5,7 +5,7 @@ use systems::LogRules;
 
 use super::{Cluster, ClusterError, STOP_TIMEOUT};
 use crate::failure::{Failure, START, Signature, sentences};
-use crate::run::logs::crashes;
+use crate::run::logs::crashes::{self, ProcessLog};
 
 impl Cluster {
     /// Stops all nodes. Describes each node that had ended by itself, or logged something that a
@@ -15,35 +15,33 @@ impl Cluster {
     }
 
     pub(in crate::run) fn stop_with_failures(&self) -> Vec<Failure> {
-        let mut failures = Vec::new();
         let process = self.platform.process();
-        for &node in &self.nodes {
+        let exits = Vec::from_iter(self.nodes.iter().map(|&node| {
             self.note_crashed_children(node);
             let is_expected = self.may_be_gone(node);
-            if let ProcessState::Gone { status } = process.state(node)
-                && !is_expected
-            {
-                failures.push(self.exit_failure(node, status));
-            }
-        }
+            let ProcessState::Gone { status } = process.state(node) else { return None };
+            (!is_expected).then(|| self.exit_failure(node, status))
+        }));
         self.killed().extend(&self.nodes);
-        for &node in &self.nodes {
-            let offset = self.log_length(node);
-            self.with_expected_errors(node, |expected| expected.may_end(offset));
-        }
         std::thread::scope(|scope| {
             for &node in &self.nodes {
                 // The platform reports nodes that it could not stop; they end with the harness.
-                scope.spawn(move || process.terminate(node, STOP_TIMEOUT));
+                scope.spawn(move || {
+                    let state = process.terminate(node, STOP_TIMEOUT);
+                    state.map(|state| self.note_end(node, state))
+                });
             }
         });
-        let usual = LogRules::default();
-        let rules = self.system.log_rules().unwrap_or(&usual);
-        for &node in &self.nodes {
-            let expected = self.with_expected_errors(node, |expected| expected.expected());
-            failures.extend(crashes::in_log(node, &self.log(node), &expected, rules));
+        let mut failures = Vec::new();
+        for (&node, exit) in self.nodes.iter().zip(exits) {
+            let mut ends = self.crashes_of(node);
+            ends.retain(|it| exit.as_ref().is_none_or(|exit| exit.signature != it.signature));
+            ends.splice(..0, exit);
+            let expected = self.expected(node);
+            failures.extend(self.read_log(node, |ProcessLog { log, rules, .. }| {
+                crashes::of_node(node, log, ends, &expected, rules)
+            }));
         }
-        failures.append(&mut self.crashed_children.lock());
         failures.extend(self.disks.remove().into_iter().map(crashes::reported));
         failures
     }
@@ -75,7 +73,7 @@ impl Cluster {
             self.flush_log(node);
             let failure = self.exit_failure(node, status);
             let mut sentence = failure.sentence().to_owned();
-            let signal = failure.signature.ended.filter(|ended| ended.starts_with("SIG"));
+            let signal = failure.exit.filter(|ended| ended.starts_with("SIG"));
             sentence.extend(signal.map(|signal| format!(" ({signal})")));
             Some(sentence)
         };
@@ -87,8 +85,18 @@ impl Cluster {
     }
 
     pub(super) fn exit_failure(&self, node: NodeId, status: Option<i32>) -> Failure {
-        let from = self.log_starts.lock().get(&node).copied().unwrap_or(0);
-        crashes::of_exit(node, status, &self.log(node), from)
+        self.read_log(node, |log| log.exit(node, status))
+    }
+
+    pub(super) fn log_start(&self, node: NodeId) -> u64 {
+        self.log_starts.lock().get(&node).copied().unwrap_or(0)
+    }
+
+    /// Reads the output of the node's latest process.
+    pub(super) fn read_log<T>(&self, node: NodeId, read: impl FnOnce(ProcessLog<'_>) -> T) -> T {
+        let usual = LogRules::default();
+        let rules = self.system.log_rules().unwrap_or(&usual);
+        read(ProcessLog { log: &self.log(node), from: self.log_start(node), rules })
     }
 
     /// The failure of a cluster that has not started; none if the platform is to blame.
@@ -98,7 +106,7 @@ impl Cluster {
             ClusterError::NodeDied { node, status, .. } => {
                 let exit = self.exit_failure(*node, Some(*status));
                 Some(Failure::new(
-                    Signature { check: START.to_owned(), ..exit.signature },
+                    Signature { check: START.to_owned(), ended: exit.exit, ..exit.signature },
                     exit.node,
                     exit.check.summary,
                 ))
