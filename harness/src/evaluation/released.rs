@@ -42,7 +42,6 @@ pub(crate) struct FindingJson {
     #[serde(skip_serializing_if = "Option::is_none")]
     needs: Option<FaultsAndSettings>,
     untested: BTreeSet<String>,
-    symptoms: BTreeSet<Signature>,
     needs_posix: bool,
     is_tested: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -243,7 +242,6 @@ impl FindingJson {
             occurrences: occurrences.collect(),
             needs: finding.needs().cloned(),
             untested,
-            symptoms: finding.profile.symptoms.clone(),
             needs_posix: finding.needs_posix(),
             is_tested: finding.explanation.are_experiments_done,
             accepted: finding.accepted().cloned(),
@@ -372,11 +370,10 @@ impl FindingJson {
             about,
             revision: 0,
             are_experiments_done: self.is_tested,
-            trigger: self.needs.clone().map(|needs| Trigger {
-                needs,
-                untested: self.untested.clone(),
-                symptoms: self.symptoms.clone(),
-            }),
+            trigger: self
+                .needs
+                .clone()
+                .map(|needs| Trigger { needs, untested: self.untested.clone() }),
             needs_posix: self.needs_posix,
             smaller_run: smaller,
             stage: self.stage,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{FaultsAndSettings, Signature};
+use super::FaultsAndSettings;
 
 /// The faults and settings that experiments have shown to be necessary for a failure.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -13,7 +13,4 @@ pub(crate) struct Trigger {
     /// Settings of the failed runs that may or may not be necessary, because every experiment with
     /// another value was inconclusive.
     pub(crate) untested: BTreeSet<String>,
-    /// All crashes and failed recoveries that occurred in experiments with exactly the necessary
-    /// faults.
-    pub(crate) symptoms: BTreeSet<Signature>,
 }

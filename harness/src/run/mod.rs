@@ -246,8 +246,8 @@ pub(crate) async fn operate(
     };
     process::overtime::end();
     if let Err(error) = started {
-        let limits =
-            resources::limits::check_files().and_then(|()| resources::limits::check_hard_limits());
+        let limits = resources::limits::check_files();
+        resources::limits::hard_limit_warning().inspect(|warning| output::note(warning));
         release(options, &system, &cluster).await;
         cluster.stop();
         limits.map_err(|limit| std::io::Error::other(format!("{limit}\n{error}")))?;
@@ -292,11 +292,10 @@ pub(crate) async fn operate(
     recorded.facts.node_findings.extend(crate::failure::sentences(&crashes));
     recorded.node_failures.extend(crashes);
     let is_down = recorded.facts.final_heal.is_some() && recorded.facts.recovery.is_none();
-    let mut limits = resources::limits::check_files();
     if is_down || !recorded.node_failures.is_empty() {
-        limits = limits.and_then(|()| resources::limits::check_hard_limits());
+        resources::limits::hard_limit_warning().inspect(|warning| output::note(warning));
     }
-    if let Err(error) = limits {
+    if let Err(error) = resources::limits::check_files() {
         // A lack of files in the harness reaches the nodes through their disks.
         recorded.node_failures.clear();
         recorded.facts.node_findings.clear();

@@ -322,12 +322,6 @@ impl FollowUps {
             explanation.are_experiments_done = true;
             explanation.trigger = trigger;
         }
-        // One damaged state can lead to several crashes, but a crash and a hang under the same fault may
-        // well be two defects.
-        explanation
-            .trigger
-            .iter_mut()
-            .for_each(|it| it.symptoms.retain(|it| it.check == failure.check));
         recorder.record_explanation(explanation);
 
         for run in isolation

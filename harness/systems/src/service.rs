@@ -116,6 +116,9 @@ impl Exposure {
 
 /// The least status that stands for a signal.
 const SIGNALLED: i32 = 128;
+/// The statuses that stand for SIGILL, SIGTRAP, SIGABRT, SIGBUS, SIGFPE, SIGSEGV and SIGSYS.
+#[doc(hidden)]
+pub const CRASH_STATUSES: [i32; 7] = [132, 133, 134, 135, 136, 139, 159];
 /// Time in which the nodes of a service must be healthy, unless it has its own.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 

@@ -124,10 +124,10 @@ pub trait Nodes: Send + Sync {
         0
     }
 
-    /// Whether a node may end with this status after its disk has failed. Most systems have no
-    /// status for that: they abort or panic on purpose.
-    fn gives_up_with(&self, _status: i32) -> bool {
-        true
+    /// Whether a node may end with this status after its disk has failed. By default that is any
+    /// status but those of crash signals.
+    fn gives_up_with(&self, status: i32) -> bool {
+        !crate::service::CRASH_STATUSES.contains(&status)
     }
 
     /// Time limit of a status request.

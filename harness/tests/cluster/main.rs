@@ -24,6 +24,7 @@ mod compose;
 mod containers;
 mod controls;
 mod costs;
+mod crashes;
 mod damaged_states;
 mod debugging;
 mod defaults;
@@ -128,6 +129,7 @@ fn tests() -> Vec<test_runner::Test> {
         named_faults::tests(),
         sealed::tests(),
         disk_bugs::tests(),
+        crashes::tests(),
         damaged_states::tests(),
         running_damage::tests(),
         sealed_host::tests(),

@@ -69,8 +69,6 @@ pub(crate) struct Isolation {
     smaller: VecDeque<RunSpec>,
     /// The folders of the failed runs that a smaller run has replaced.
     replaced: Vec<PathBuf>,
-    /// The crashes and hangs seen in experiments, by the fault classes of the experiment.
-    symptoms: BTreeMap<BTreeSet<FaultClass>, BTreeSet<Signature>>,
 }
 
 impl Isolation {
@@ -93,14 +91,7 @@ impl Isolation {
     fn of(oracle: Oracle, variations: Variations, first: FailedExperiment) -> Isolation {
         let attempts =
             BTreeMap::from([(variations.whole(), vec![ExperimentOutcome::Failed(first)])]);
-        Isolation {
-            oracle,
-            variations,
-            attempts,
-            smaller: VecDeque::new(),
-            replaced: Vec::new(),
-            symptoms: BTreeMap::new(),
-        }
+        Isolation { oracle, variations, attempts, smaller: VecDeque::new(), replaced: Vec::new() }
     }
 
     /// The options of the run for the experiment that [`Isolation::trigger`] asked for.
@@ -157,20 +148,13 @@ impl Isolation {
             attempt.failed().filter(|_| is_simpler).and_then(|it| self.restart_from(&it.folder))
         {
             *self = next;
-            self.add_symptoms(&self.variations.whole(), remaining);
         } else if proposal.is_none() {
-            self.add_symptoms(&variant, remaining);
             self.attempts.entry(variant).or_default().push(attempt);
         } else if !self.variations.spec.is_sealed() && !has_system_worked(run) {
             self.smaller.retain(|spec| !spec.is_sealed());
             self.variations.baseline.may_simulate = false;
         }
         has_failed
-    }
-
-    fn add_symptoms(&mut self, variant: &RunVariant, failures: Vec<Signature>) {
-        let known = self.symptoms.entry(variant.faults.clone()).or_default();
-        known.extend(failures.into_iter().filter(Signature::is_outage));
     }
 
     /// Starts over from the smaller failed run in the folder `run`. `None` if that run cannot be
@@ -244,7 +228,6 @@ impl Isolation {
                 ..FaultsAndSettings::default()
             },
             untested: BTreeSet::new(),
-            symptoms: self.symptoms.get(&failing.faults).cloned().unwrap_or_default(),
         };
         for setting in self.variations.settings() {
             let mut failing_values = vec![setting.own];

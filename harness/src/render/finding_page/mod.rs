@@ -22,7 +22,7 @@ use crate::acceptance::EntrySignatures;
 use crate::evaluation::released::FindingJson;
 use crate::evaluation::{Campaign, Evaluation, FailureAge, finding_file};
 use crate::explain::kept_test::{self, KeptTest};
-use crate::failure::{Failure, START, Signature};
+use crate::failure::{Failure, START};
 use crate::grouping::Finding;
 use crate::outcome::{RunFailure, ShrinkStage, UsualLines};
 use crate::run::detection;
@@ -152,11 +152,6 @@ fn kept_test(folder: &Path, finding: &Finding, evaluation: &Evaluation) -> Optio
                 || !others().any(|other| other.profile.has_primary_failure_like(failure))
         });
         named.add(&Vec::from_iter(own.cloned()));
-    }
-    let has_page =
-        |failure: &Signature| evaluation.failing_findings().any(|it| it.signature() == failure);
-    for symptom in finding.profile.symptoms.iter().filter(|it| !has_page(it)) {
-        named.add(&[finding.signature().clone(), symptom.clone()]);
     }
     let mut test =
         KeptTest::of_run(folder, &[&named.failures[..], &named.consequences].concat()).ok()?;
