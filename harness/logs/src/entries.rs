@@ -36,14 +36,17 @@ const HEADINGS: [&str; 13] = [
 /// The last line of an uncaught exception of Node.js.
 const NODE_FOOTER: &str = "Node.js v";
 /// Parts of the lines with which runtimes and servers announce the exception of a thread or handler.
-const ANNOUNCEMENTS: [&str; 9] = [
-    "Exception in ",
+const ANNOUNCEMENTS: [&str; 12] = [
+    "Exception in thread",
+    "Exception in callback",
+    "Exception in ASGI",
     "Exception on /",
     "Exception ignored",
     "during processing of request",
     "exception was never retrieved",
     "Error handling request",
     "ncaught exception",
+    "ncaughtException",
     "nhandled exception",
     "nhandledRejection",
 ];

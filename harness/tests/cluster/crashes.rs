@@ -6,7 +6,7 @@ use test_runner::Test;
 use crate::exit_codes::{expect, folder_with};
 
 const RUN: &str = "--adapter=mine.toml --world=sealed --nodes=1 --keys=1 --rate=30 --seed=1 \
-                   --time-limit=6s --interval=1s";
+                   --time-limit=7s --interval=2s";
 
 pub(crate) fn tests() -> Vec<Test> {
     let sealed = |name: &str, test: fn()| {

@@ -142,6 +142,7 @@ fn lost_connections_and_handled_errors_are_no_failures_under_faults() {
         &format!("{THREAD}{TRACEBACK}{cancelled}{DIRECT}{TRACEBACK}TimeoutError"),
         &format!("{THREAD}{}", group(&["TimeoutError", "ConnectionResetError"])),
         &format!("ERROR: poll\n{TRACEBACK}KeyError: 1{DURING}{TRACEBACK}RetryFailedError"),
+        &format!("ERROR:root:Exception in the poll loop\n{TRACEBACK}KeyError: 1"),
         &format!("ERROR: poll\n{}", group(&["KeyError: 1", "KeyError: 2"])),
         &format!("{TRACEBACK}{}Ready", "a kill has cut the traceback short\n".repeat(9)),
     ] {
