@@ -17,6 +17,7 @@ pub const COMMANDS: &str = "commands";
 pub const COMPLETE: &str = "complete";
 pub const CONTROL: &str = "control";
 pub const CRASH: &str = "crash";
+pub const DURABILITY: &str = "durability";
 pub const ENDS: &str = "ends";
 pub const EVENTS: &str = "events";
 pub const EXERCISED: &str = "exercised";
@@ -34,7 +35,7 @@ pub const UPGRADE: &str = "upgrade";
 
 /// The kinds of check that look at the run itself. Any other check looks at the history of a workload,
 /// and has the name of its property, such as `linearizable`.
-pub const OF_RUN: [&str; 23] = [
+pub const OF_RUN: [&str; 24] = [
     AGREEMENT,
     ASSERTIONS,
     BASELINE,
@@ -44,6 +45,7 @@ pub const OF_RUN: [&str; 23] = [
     COMPLETE,
     CONTROL,
     CRASH,
+    DURABILITY,
     ENDS,
     EVENTS,
     EXERCISED,

@@ -19,6 +19,10 @@ mod trigger;
 use std::ops::Range;
 
 use record::NodeId;
+pub(crate) use report::checklist::{
+    AGREEMENT, ASSERTIONS, CLUSTER, COMMANDS, CRASH, DURABILITY, ENDS, PROGRESS as SPIN, REPLICAS,
+    STARVED, TERMS,
+};
 use serde::{Deserialize, Serialize};
 use systems::ClientFailure;
 use workloads::checker::{Check, CounterexampleOperation, Verdict};
@@ -30,25 +34,12 @@ pub(crate) use self::faults_and_settings::FaultsAndSettings;
 pub(crate) use self::signature::{ANY, PANICKED, Signature, without_numbers};
 pub(crate) use self::trigger::Trigger;
 
-/// The name of the check of assertions. This and the following constants name the checks that look
-/// at something other than a workload's history.
-pub(crate) const ASSERTIONS: &str = report::assertions::NAME;
-pub(crate) const CLUSTER: &str = "cluster";
-pub(crate) const COMMANDS: &str = "commands";
-pub(crate) const CRASH: &str = "crash";
-pub(crate) const DURABILITY: &str = "durability";
-pub(crate) const ENDS: &str = "ends";
+/// The [`Signature::check`] of a failed recovery, and of a cluster that did not start.
 pub(crate) const RECOVERY: &str = "recovery";
-pub(crate) const REPLICAS: &str = "replicas";
-/// The name of the check that fails if a simulated node spins without making progress.
-pub(crate) const SPIN: &str = "progress";
 pub(crate) const START: &str = "start";
-pub(crate) const STARVED: &str = "starved";
-pub(crate) const TERMS: &str = "terms";
 
-/// The [`Signature::check`] of a violated rule of `[logs.agree]`. [`Signature::name`] is the rule's name.
-pub(crate) const AGREEMENT: &str = "agree";
-/// The check of such a rule is named by this prefix and the rule's name.
+/// The check of a rule of `[logs.agree]` is named by this prefix and the rule's name. Its failure has the
+/// check [`AGREEMENT`], and the rule as its [`Signature::name`].
 pub(crate) const AGREEMENT_PREFIX: &str = "agree ";
 
 /// The name of the check that makes a run inconclusive if the harness itself failed or left no results.

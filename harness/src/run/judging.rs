@@ -8,13 +8,14 @@ use check::budget::CheckBudget;
 use check::promise::{self, Part};
 use nemesis::record::FaultRecord;
 use report::analysis::{self, Judged};
+use report::checklist::{self, NOT_CHECKED};
 use report::effects::RunEffects;
 use report::figures::Recording;
 use report::files;
 use report::recorded_run::{self, RecordedRun};
 use report::results::RunFacts;
-use workloads::checker::{Budget, Check};
-use workloads::history::Event;
+use workloads::checker::{Budget, Check, Verdict};
+use workloads::history::{Event, EventKind};
 
 use self::durability::Durability;
 use super::detection;
@@ -34,6 +35,12 @@ pub(crate) fn checks(
     for part in parts {
         let events = part.clients.events(events);
         let mut checks = promise::checks(part.workload, part.promise, &events, budget);
+        if events.iter().all(|event| event.kind != EventKind::Ok) {
+            // Every property holds for operations that all failed.
+            for check in checks.iter_mut().filter(|check| check.verdict == Verdict::Valid) {
+                *check = checklist::unknown(&check.name, NOT_CHECKED, "no operation succeeded");
+            }
+        }
         let effects = effects.of(part.workload.name);
         exercised::tighten(&mut checks, part.workload, effects, &events, faults, facts);
         if durability::applies_to(part.workload)

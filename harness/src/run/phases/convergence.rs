@@ -88,7 +88,7 @@ pub(super) async fn wait(
 
 /// The pauses before the rounds of reads, which add up to the recovery limit. A run with `--settle` has
 /// had its time, and makes the same rounds without pauses.
-pub(crate) fn pauses(options: &ResolvedRun) -> Vec<Duration> {
+fn pauses(options: &ResolvedRun) -> Vec<Duration> {
     if options.spec.earlier_release {
         return Vec::new();
     }
@@ -101,13 +101,6 @@ pub(crate) fn pauses(options: &ResolvedRun) -> Vec<Duration> {
         pause = pause.saturating_mul(2);
     }
     pauses
-}
-
-/// Whether the last read of a key may still get a late element, in a run with one workload.
-pub(crate) fn is_late(options: &ResolvedRun, events: &[Event]) -> bool {
-    let visibility = options.parts_with_late_elements().find_map(|it| Visibility::of(it, events));
-    let states = visibility.map(|it| it.final_states(0)).unwrap_or_default();
-    states.iter().any(|it| it.reads.last().is_some_and(|read| it.unsettled.contains(&read.node())))
 }
 
 /// The workers that now use each node, for the nodes on which an operation from the time `since` on has

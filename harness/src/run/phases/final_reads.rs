@@ -19,7 +19,7 @@ use crate::failure::Failure;
 use crate::run::load::runner::{Dispatcher, RunnerError};
 use crate::run::prepare::resolved::ResolvedRun;
 
-const NAME: &str = "final-reads";
+const NAME: &str = report::checklist::FINAL_READS;
 /// Least number of repetitions. There are more if that is needed to reach every node.
 const REPETITIONS_MIN: usize = 3;
 /// Pause after a repetition in which no read succeeded, such as during an election.
@@ -29,7 +29,7 @@ const TEXT_MAX: usize = 200;
 
 /// The final operations that never succeeded.
 pub(super) struct Unread {
-    /// An unknown check for each workload with such operations.
+    /// The check `final-reads` of each workload.
     pub(super) checks: Vec<Check>,
     /// Those that the system has refused for the whole limit.
     pub(super) failures: Vec<Failure>,
@@ -45,11 +45,7 @@ pub(super) async fn read(
 ) -> Result<Unread, RunnerError> {
     let planned = dispatcher.final_operations();
     let all = run(dispatcher, planned, parts, nodes, limit.unwrap_or_default()).await?;
-    let checks = all
-        .iter()
-        .zip(parts)
-        .filter_map(|(reads, part)| Some(part.labelled(reads.check()?)))
-        .collect();
+    let checks = all.iter().zip(parts).map(|(reads, part)| part.labelled(reads.check())).collect();
     let missing = all.iter().flat_map(|reads| reads.missing.values()).filter(|_| limit.is_some());
     let by_signature =
         missing.map(MissingRead::failure).rev().map(|failure| (failure.signature.clone(), failure));
@@ -235,7 +231,7 @@ impl FinalReads {
         operations
     }
 
-    fn check(&self) -> Option<Check> {
+    fn check(&self) -> Check {
         let ended_by = |error: &Option<String>| match error {
             Some(error) => format!(" (last error: {})", words::shorten(error, TEXT_MAX)),
             None => String::new(),
@@ -254,11 +250,11 @@ impl FinalReads {
         for (f, error) in &self.missing_functions {
             gaps.push(format!("no final `{f}` succeeded{}", ended_by(error)));
         }
-        let summary = "a lost write may have gone unnoticed".to_owned();
-        (!gaps.is_empty()).then(|| Check {
-            reason: Some(gaps.join("; ")),
-            ..Check::new(NAME, Verdict::Unknown, summary)
-        })
+        if gaps.is_empty() {
+            let reads = words::counted(self.planned as u64, "final read");
+            return Check::new(NAME, Verdict::Valid, format!("none of {reads} is missing"));
+        }
+        report::checklist::unknown(NAME, "a lost write may have gone unnoticed", gaps.join("; "))
     }
 }
 
@@ -293,7 +289,7 @@ mod tests {
     }
 
     fn reason(reads: &FinalReads) -> Option<String> {
-        reads.check()?.reason
+        reads.check().reason
     }
 
     #[test]

@@ -3,13 +3,14 @@
 use nemesis::fault::fault_kind;
 use report::checklist::{
     AGREEMENT, ASSERTIONS, BASELINE, CLIENTS, CLUSTER, COMMANDS, COMPLETE, CONTROL, CRASH,
-    Checklist, ENDS, EVENTS, EXERCISED, EXERCISED_UNDER_FAULT, FAULTS, LEADERS, LIMIT, LIMITS,
-    OF_RUN, PROGRESS, REPLICAS, TERMS, UPGRADE,
+    Checklist, DURABILITY, ENDS, EVENTS, EXERCISED, EXERCISED_UNDER_FAULT, FAULTS, FINAL_READS,
+    LEADERS, LIMIT, LIMITS, OF_RUN, PROGRESS, REPLICAS, TERMS, UPGRADE,
 };
 use report::figures::Limit;
 
 use super::resolved::ResolvedRun;
 use crate::run::spec::FinalReads;
+use crate::run::visibility::ObjectKind;
 
 /// The environment variable with which a command tells its runs that it gathers some evidence across all
 /// of them. The value lists waivers, such as `control,limits`.
@@ -24,12 +25,7 @@ pub(crate) fn parse_waiver(name: &str) -> Result<String, &'static str> {
     let is_known = match name.split_once(':') {
         Some((kind, _)) => ["case", CONTROL, "command"].contains(&kind),
         None if [COMPLETE, LIMIT].contains(&name) => false,
-        None => {
-            OF_RUN.contains(&name)
-                || OF_COMMANDS.contains(&name)
-                || name == "durability"
-                || fault_kind(name).is_ok()
-        }
+        None => OF_RUN.contains(&name) || OF_COMMANDS.contains(&name) || fault_kind(name).is_ok(),
     };
     is_known.then(|| name.to_owned()).ok_or(
         "expected a check such as cluster, a fault, limits, budget, sometimes, sealed-runs, \
@@ -97,8 +93,11 @@ impl ResolvedRun {
         // The probe only looks for violations, and a run of an earlier release must repeat exactly.
         let is_full = !spec.rate_probe && !spec.earlier_release;
         let has_operations = self.parts.iter().any(|part| !part.workload.required.is_empty());
+        let has_durability = self.parts.iter().any(|part| ObjectKind::of(part.workload).is_some());
         let table = [
+            (DURABILITY, has_durability),
             (EXERCISED, has_operations),
+            (FINAL_READS, !own_load),
             (COMMANDS, own_load),
             (ASSERTIONS, own_load),
             (CLIENTS, !own_load && system.protocol().is_none()),

@@ -115,7 +115,7 @@ pub(super) struct Subject<'a> {
 pub(super) async fn run(mut subject: Subject<'_>, rehearsal: Option<Rehearsal>) -> Check {
     let has_failed = match &rehearsal {
         Some(rehearsal) => rehearsal.has_failed,
-        None => workload::violation(&subject, 0..0).is_some(),
+        None => workload::has_violation(&subject),
     };
     if has_failed || subject.cluster.has_crashed_node() {
         let reason = "the run failed before its cluster was broken".to_owned();

@@ -12,10 +12,11 @@ use std::time::Duration;
 use check::budget::CheckBudget;
 use nemesis::NodeControl;
 use nemesis::pausable::PausableClients;
+use report::checklist::DURABILITY;
 use report::operations::pair;
 use report::results::RunFacts;
 use report::words;
-use workloads::checker::Verdict;
+use workloads::checker::{Check, Verdict};
 use workloads::generator::Invocation;
 use workloads::history::EventKind;
 use workloads::workload::Interface;
@@ -46,18 +47,28 @@ const MODEL_HINT: &str = "the workload needs an operation that reads, with `fina
                           model that checks its result. If it has no persistent state, write \
                           `keeps-data = false` in its section";
 
-/// The name of a check that finds the history invalid, without the events at the positions `left_out`.
-pub(super) fn violation(subject: &Subject<'_>, left_out: Range<usize>) -> Option<String> {
+/// The checks of the history so far, without the events at the positions `left_out`. `restart` is the time
+/// since which the cluster serves again.
+fn checks(subject: &Subject<'_>, left_out: Range<usize>, restart: Option<u64>) -> Vec<Check> {
     let Subject { options, dispatcher, .. } = subject;
     let mut events = dispatcher.events().to_vec();
     events.drain(left_out);
     (0..).zip(&mut events).for_each(|(index, event)| event.index = index);
-    let end = events.last().map_or(0, |event| event.time);
-    let facts = RunFacts { end, ..RunFacts::default() };
+    let facts = RunFacts {
+        end: events.last().map_or(0, |event| event.time),
+        final_heal: restart,
+        recovery: restart.map(|_| 0),
+        recovery_limit: CATCH_UP.as_nanos() as u64,
+        ..RunFacts::default()
+    };
     let spec = &options.spec;
     let budget = CheckBudget::start(spec.check_time_budget, spec.check_memory_budget);
-    let checks = judging::checks(&options.parts, &options.effects(), &events, &[], &facts, &budget);
-    checks.into_iter().find(|check| check.verdict == Verdict::Invalid).map(|check| check.name)
+    judging::checks(&options.parts, &options.effects(), &events, &[], &facts, &budget)
+}
+
+/// Whether the history is invalid before anything was broken.
+pub(super) fn has_violation(subject: &Subject<'_>) -> bool {
+    checks(subject, 0..0, None).iter().any(|check| check.verdict == Verdict::Invalid)
 }
 
 /// The error is the reason why nothing could be broken.
@@ -154,6 +165,7 @@ async fn notice_loss(
     let mut brief = options.clone();
     brief.spec.recovery_limit = CATCH_UP;
     let (nodes, limit) = (cluster.served().len(), options.recovery_limit());
+    let restart = subject.dispatcher.events().last().map(|event| event.time);
     // Reads come first, because a write may hide the loss. Some losses show only in further operations.
     for writes_first in [false, true] {
         let dispatcher = &mut *subject.dispatcher;
@@ -164,12 +176,19 @@ async fn notice_loss(
                 return Err(gap.sentence().to_owned());
             }
         }
+        tokio::time::sleep(options.settle().unwrap_or_default()).await;
         let first_final = dispatcher.events().len() as u64;
         final_reads::read(dispatcher, &options.parts, nodes, Some(limit)).await.map_err(text)?;
         let replicas = async || Replicas::MayLag;
         convergence::wait(dispatcher, &brief, first_final, replicas).await.map_err(text)?;
-        if let Some(check) = violation(subject, outage.clone()) {
-            return Ok(Some(check));
+        let mut checks = checks(subject, outage.clone(), restart);
+        // If every write is there in the end, a stale read of a restarted node shows no loss.
+        if checks.iter().any(|it| it.name == DURABILITY && it.verdict == Verdict::Valid) {
+            break;
+        }
+        checks.retain(|check| check.verdict == Verdict::Invalid);
+        if let Some(check) = checks.pop() {
+            return Ok(Some(check.name));
         }
     }
     Ok(None)
