@@ -175,9 +175,10 @@ fn two_opinions_agree() {
 fn formats_are_converted_there_and_back() {
     let dir = TestFolder::new();
     let edn = dir.run(&["convert", "stale.jsonl", "--to", "edn"]);
-    assert!(edn.stdout.starts_with(
-        "{:index 0, :time 0, :type :invoke, :process 0, :f :write, :value [\"x\" 1]}\n"
-    ));
+    assert!(
+        edn.stdout
+            .starts_with("{:index 0, :type :invoke, :process 0, :f :write, :value [\"x\" 1]}\n")
+    );
     dir.write("stale.edn", &edn.stdout);
     assert_eq!(dir.run(&["convert", "stale.edn", "--independent", "-o", "again.jsonl"]).code, 0);
     let directly = dir.run(&["convert", "stale.jsonl"]).stdout;
