@@ -422,10 +422,17 @@ impl Tree {
         self.release();
     }
 
+    /// Like [`Tree::sync`] for `fdatasync` of a regular file, which saves the names of other files less often.
+    pub fn sync_data(&mut self, number: u64, moment: Moment) {
+        self.undo.commit_for_data(number, moment);
+        self.undo.sync_file(number, moment);
+        self.release();
+    }
+
     /// Makes the changes before `moment` durable in the pages that hold this range of a file.
     pub fn sync_range(&mut self, number: u64, range: Range<u64>, moment: Moment) {
         let pages = range.start / PAGE * PAGE..range.end.div_ceil(PAGE).saturating_mul(PAGE);
-        self.undo.commit_for(number, moment);
+        self.undo.commit_for_data(number, moment);
         self.undo.sync_range(number, &pages, moment);
         self.release();
     }

@@ -203,6 +203,19 @@ impl UndoLog {
         }
     }
 
+    /// Commits the journal for a sync of a file's data alone, as by `fdatasync`. ext4 does that only if the
+    /// file is new, or its size has changed.
+    pub(crate) fn commit_for_data(&mut self, number: u64, moment: Moment) {
+        let resizes = |it: &FileChange| it.is_journaled() || it.range().end > it.old_size;
+        let creates = |it: &NameChange| matches!(it, NameChange::Created { .. });
+        let mut names = self.names.iter().filter(|(at, _)| *at >= self.committed);
+        if self.files.get(&number).is_some_and(|file| file.changes.iter().any(resizes))
+            || names.any(|(_, change)| creates(change) && change.concerns(number))
+        {
+            self.commit(moment);
+        }
+    }
+
     /// Writes the changes of a file as ext4 does without a sync.
     fn write_back(&mut self, number: u64, moment: Moment) {
         if self.model == DiskModel::Ext4 {

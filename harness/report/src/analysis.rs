@@ -109,7 +109,9 @@ pub fn judge<'a>(
     if run.checklist.has(BASELINE) {
         checks.push(measurement.baseline_check());
     }
-    if run.checklist.has(CRASH) || run.system != "external" || !facts.node_findings.is_empty() {
+    // The harness does not see the processes and logs of an external cluster.
+    let sees_nodes = run.system != "external" || !facts.node_findings.is_empty();
+    if sees_nodes && checks.iter().all(|check| check.name != CRASH) {
         checks.push(run_checks::crash(facts, folder.map(node_log::counts)));
     }
     checks.extend(measurement.limit_checks(run));

@@ -51,7 +51,7 @@ use report::exit_code::{Exit, Tally};
 use report::figures::Recording;
 use report::files::{self, WriteError};
 use report::results::{DESCRIPTION, FORMAT, LIMITS, REMARKS, RunInfo, SERVICES};
-use report::{analysis, recorded_run, terminal};
+use report::{analysis, checklist, recorded_run, terminal};
 use systems::seed::stream;
 use systems::setup::processes;
 use systems::{System, SystemOptions};
@@ -297,7 +297,10 @@ pub(crate) async fn operate(
     if let Err(error) = resources::limits::check_files() {
         // A lack of files in the harness reaches the nodes through their disks.
         recorded.node_failures.clear();
-        recorded.facts.node_findings.clear();
+        if let Some(crash) = std::mem::take(&mut recorded.facts.node_findings).pop() {
+            let reason = "the harness was short of files, which may be the cause";
+            recorded.node_checks.push(checklist::unknown(checklist::CRASH, crash, reason));
+        }
         recorded.facts.harness_failures.insert(0, error.to_string());
     }
     logs::crashes::write_of_nodes(&run_folder.path(), &recorded.node_failures)?;

@@ -142,6 +142,22 @@ fn a_sync_of_an_unchanged_file_saves_no_name() {
 }
 
 #[test]
+fn a_sync_of_overwritten_data_alone_saves_no_name() {
+    let after_write_at = |offset| {
+        least(Ext4, move |disk: &mut Disk| {
+            disk.write("log", 0, b"o");
+            disk.sync("log");
+            disk.write("new", 0, b"");
+            disk.write("log", offset, b"o");
+            let number = disk.number("log");
+            let moment = disk.tree.now();
+            disk.tree.sync_data(number, moment);
+        })
+    };
+    assert_eq!([0, 1].map(after_write_at), ["log=o*1", "log=o*2 new="]);
+}
+
+#[test]
 fn a_new_file_needs_a_sync_of_its_directory_only_under_posix() {
     let create = |disk: &mut Disk| {
         disk.write("new", 0, b"a");

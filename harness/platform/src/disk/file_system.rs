@@ -257,10 +257,11 @@ impl Filesystem for FileSystem {
         request: &Request,
         number: INodeNo,
         handle: FileHandle,
-        _: bool,
+        only_data: bool,
         reply: ReplyEmpty,
     ) {
-        self.0.sync(number.0, handle.0, request.pid(), reply);
+        let save = if only_data { ::disk::Tree::sync_data } else { ::disk::Tree::sync };
+        self.0.sync(number.0, save, handle.0, request.pid(), reply);
     }
 
     fn fsyncdir(
@@ -271,7 +272,7 @@ impl Filesystem for FileSystem {
         _: bool,
         reply: ReplyEmpty,
     ) {
-        self.0.sync(number.0, handle.0, request.pid(), reply);
+        self.0.sync(number.0, ::disk::Tree::sync, handle.0, request.pid(), reply);
     }
 
     fn opendir(&self, _: &Request, number: INodeNo, _: OpenFlags, reply: ReplyOpen) {

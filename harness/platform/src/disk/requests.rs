@@ -133,7 +133,10 @@ impl FileSystem {
         // O_SYNC contains O_DSYNC.
         if flags & libc::O_DSYNC != 0 {
             let moment = state.tree.now();
-            state.tree.sync(open.inode.number, moment);
+            match flags & libc::O_SYNC {
+                libc::O_SYNC => state.tree.sync(open.inode.number, moment),
+                _ => state.tree.sync_data(open.inode.number, moment),
+            }
         }
         Ok(())
     }

@@ -73,11 +73,15 @@ struct LateSync {
     /// Time of the answer; none while the disk is stuck.
     due: Option<Instant>,
     number: u64,
+    save: Save,
     moment: Moment,
     /// The thread that waits for it.
     caller: u32,
     reply: ReplyEmpty,
 }
+
+/// [`Tree::sync`] or [`Tree::sync_data`].
+pub(super) type Save = fn(&mut Tree, u64, Moment);
 
 impl Shared {
     /// Opens the disk of a backing directory.
@@ -137,8 +141,15 @@ impl Shared {
         self.changed.notify_all();
     }
 
-    /// Syncs a file or directory, now or later.
-    pub(super) fn sync(&self, number: u64, handle: u64, caller: u32, reply: ReplyEmpty) {
+    /// Syncs a file or directory by calling `save`, now or later.
+    pub(super) fn sync(
+        &self,
+        number: u64,
+        save: Save,
+        handle: u64,
+        caller: u32,
+        reply: ReplyEmpty,
+    ) {
         let mut state = self.lock();
         state.counters.syncs += 1;
         if state.sync_fails(number, handle) {
@@ -149,7 +160,7 @@ impl Shared {
         let due = match state.conditions.syncs {
             Syncs::Prompt => {
                 let moment = state.tree.now();
-                state.tree.sync(number, moment);
+                save(&mut state.tree, number, moment);
                 reply.ok();
                 return;
             }
@@ -163,7 +174,7 @@ impl Shared {
         };
         state.counters.late_syncs += 1;
         let moment = state.tree.now();
-        state.late.push(LateSync { due, number, moment, caller, reply });
+        state.late.push(LateSync { due, number, save, moment, caller, reply });
         self.changed.notify_all();
     }
 
@@ -228,7 +239,7 @@ impl State {
         let is_due = |late: &mut LateSync| late.due.is_some_and(|due| due <= now);
         let due: Vec<LateSync> = self.late.extract_if(.., is_due).collect();
         for late in due {
-            self.tree.sync(late.number, late.moment);
+            (late.save)(&mut self.tree, late.number, late.moment);
             late.reply.ok();
         }
         // The kernel lets a killed thread exit only when its request has an answer.
@@ -254,7 +265,7 @@ impl State {
         }
         // Those that have begun will succeed, so their data must not be dropped.
         for late in self.late.iter().filter(|late| late.number == number) {
-            self.tree.sync(number, late.moment);
+            (late.save)(&mut self.tree, number, late.moment);
         }
         self.tree.note_failed_sync(number);
         for (&other, open) in &mut self.open_files {

@@ -45,6 +45,13 @@ impl World {
                     let node = open.on_disk.as_ref().map(|file| file.node);
                     self.begin_sync(id, node.map(|node| (node, vec![SyncTarget::All])), None)?
                 }
+                SYS_fdatasync
+                    if let Some(file) = &open.on_disk
+                        && !file.inode.path().is_dir() =>
+                {
+                    let target = (file.node, vec![SyncTarget::Data(file.inode.number)]);
+                    self.begin_sync(id, Some(target), Some(&open))?
+                }
                 _ => self.begin_file_sync(id, &open)?,
             }
         };

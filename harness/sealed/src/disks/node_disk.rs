@@ -31,6 +31,8 @@ const MAPPED_INTERVAL: u64 = 5 * SECOND;
 pub(crate) enum SyncTarget {
     /// Those of a file or directory.
     File(u64),
+    /// Those of a regular file's data, as for `fdatasync`.
+    Data(u64),
     /// Those in a range of a file.
     Range(u64, Range<u64>),
     /// All of the disk.
@@ -40,7 +42,9 @@ pub(crate) enum SyncTarget {
 impl SyncTarget {
     pub(crate) fn file(&self) -> Option<u64> {
         match self {
-            SyncTarget::File(file) | SyncTarget::Range(file, _) => Some(*file),
+            SyncTarget::File(file) | SyncTarget::Data(file) | SyncTarget::Range(file, _) => {
+                Some(*file)
+            }
             SyncTarget::All => None,
         }
     }
@@ -214,7 +218,9 @@ impl Disk {
         self.counters.syncs += 1;
         for target in targets {
             match target {
-                SyncTarget::File(file) => self.record_mapped(*file, WHOLE)?,
+                SyncTarget::File(file) | SyncTarget::Data(file) => {
+                    self.record_mapped(*file, WHOLE)?
+                }
                 SyncTarget::Range(file, range) => self.record_mapped(*file, range.clone())?,
                 SyncTarget::All => self.record_all_mapped()?,
             }
@@ -306,6 +312,7 @@ impl PendingSync {
         for target in &self.targets {
             match target {
                 SyncTarget::File(file) => tree.sync(*file, self.moment),
+                SyncTarget::Data(file) => tree.sync_data(*file, self.moment),
                 SyncTarget::Range(file, range) => {
                     tree.sync_range(*file, range.clone(), self.moment)
                 }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use nemesis::FaultClass;
 use record::FaultRecord;
-use report::checklist::{EXERCISED, NOT_CHECKED};
+use report::checklist::{CRASH, DURABILITY, EXERCISED, NOT_CHECKED};
 use report::exit_code::Exit;
 use report::numbers::RecoveryOutcome;
 use report::recorded_run::{self, RecordedRun};
@@ -165,12 +165,18 @@ fn inconclusive_checks(results: &Results) -> Vec<InconclusiveCheck> {
         let kind = match check.verdict {
             // The checker has found a failure, but has not finished its search for others.
             Verdict::Invalid if is_checker && check.reason.is_some() => InconclusiveKind::Undecided,
+            // Every key has lost a write, so a run with that accepted loss has checked nothing.
+            Verdict::Invalid if check.name == DURABILITY && check.reason.is_some() => {
+                InconclusiveKind::NothingTested
+            }
             Verdict::Valid | Verdict::Invalid => return None,
             // A check that never got its turn has seen nothing. The reason is a failure of its own.
             Verdict::Unknown if check.summary == NOT_CHECKED => InconclusiveKind::NothingTested,
             Verdict::Unknown if is_checker && !had_nothing => InconclusiveKind::Undecided,
-            // The service that has ended may have crashed.
-            Verdict::Unknown if check.name == ENDS => InconclusiveKind::Undecided,
+            // The service that has ended may have crashed, and a node may have crashed by itself.
+            Verdict::Unknown if [ENDS, CRASH].contains(&check.name.as_str()) => {
+                InconclusiveKind::Undecided
+            }
             // Another run cannot show that this cluster had formed, or would have recovered.
             Verdict::Unknown if [CLUSTER, STARVED].contains(&check.name.as_str()) => {
                 InconclusiveKind::Undecided

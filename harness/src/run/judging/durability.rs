@@ -39,6 +39,8 @@ pub(in crate::run) struct Durability<'a> {
     pub(in crate::run) lost: Vec<FinalState<'a>>,
     /// No final read succeeded, or a node that lacks a write may still get it.
     undecided: Vec<FinalState<'a>>,
+    /// Whether a missing write makes the other operations on its key meaningless.
+    leaves_keys_out: bool,
 }
 
 impl<'a> Durability<'a> {
@@ -58,7 +60,9 @@ impl<'a> Durability<'a> {
         let nodes = BTreeSet::from_iter(events.iter().filter_map(|it| it.node.as_deref())).len();
         let last_heal = faults.iter().filter_map(|it| it.healed_time).max().unwrap_or(0);
         let needed = if visibility.has_write_since(last_heal) { nodes / 2 + 1 } else { nodes };
-        let mut all = Durability::default();
+        let leaves_keys_out =
+            [ObjectKind::Register, ObjectKind::Counter].contains(&visibility.kind);
+        let mut all = Durability { leaves_keys_out, ..Durability::default() };
         for state in visibility.final_states(recovered) {
             let is_proved = state.behind.iter().any(has_waited)
                 && (facts.recovery.is_some() || state.is_lost && state.behind.len() >= needed);
@@ -81,6 +85,10 @@ impl<'a> Durability<'a> {
                 check.summary = format!("{}; {}", check.summary, other.summary);
                 check.anomalies.extend(other.anomalies);
             }
+            // Such a key is left out of the other checks. Those of collections and messages tell their
+            // other anomalies from a loss by themselves.
+            let is_all = self.kept.is_empty() && self.undecided.is_empty() && self.leaves_keys_out;
+            check.reason = is_all.then(|| "no other key was left to check".to_owned());
             return check;
         }
         let writes = |states: &[FinalState<'_>]| {
