@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use clap::Parser;
 use nemesis::fault::{FAULTS, parse_faults};
 use planted_bugs::{BUGS, benchmark};
-use report::{analysis, exit_code, fixtures};
+use report::exit_code;
 use workloads::registry::WORKLOADS;
 use workloads::workload::Expectation;
 
@@ -145,11 +145,8 @@ fn runs_have_the_exit_codes_and_checks_of_the_page() {
     ];
     assert_eq!(codes_of_page, codes_of_runs);
 
-    let exercised = workloads::checker::exercised(&[], &[]);
-    let run = fixtures::run(&["partition"]);
-    let results = analysis::analyze(&run, &fixtures::facts(), &[], &[], vec![exercised]);
-    let rows = table(RUNS, "### Checks");
-    let found: Vec<&str> = rows.iter().flat_map(|row| codes(row[0])).collect();
-    let checks: Vec<&str> = results.checks.iter().map(|check| check.name.as_str()).collect();
-    assert_eq!(found, checks);
+    let pages = [RUNS, include_str!("../../docs/guides/unknown.md")].concat();
+    for check in report::checklist::OF_RUN {
+        assert!(pages.contains(&format!("`{check}")), "no page names the check {check}");
+    }
 }

@@ -40,8 +40,8 @@ const INNER: [Inner; 3] = [
         source: "src",
         parent: &["run"],
         layers: &[
-            &["detection", "judging", "finished"],
-            &["phases", "watchers", "load", "nodes"],
+            &["detection", "finished"],
+            &["phases", "judging", "watchers", "load", "nodes"],
             &["prepare", "process", "records", "sealed_world", "spec"],
             &["combined", "fail_fast", "logs", "read_only", "visibility"],
         ],

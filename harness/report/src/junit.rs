@@ -171,8 +171,8 @@ mod tests {
         let xml = render(&run, &facts, &results, &faults).unwrap();
         expect![[r#"
             <?xml version="1.0" encoding="UTF-8"?>
-            <testsuites name="harness" tests="7" skipped="0" failures="2" errors="2" time="10.000">
-                <testsuite name="register-partition/20261122T130501Z-42" tests="7" skipped="0" errors="2" failures="2" time="10.000">
+            <testsuites name="harness" tests="8" skipped="0" failures="2" errors="2" time="10.000">
+                <testsuite name="register-partition/20261122T130501Z-42" tests="8" skipped="0" errors="2" failures="2" time="10.000">
                     <properties>
                         <property name="workload" value="register"/>
                         <property name="faults" value="partition,kill"/>
@@ -185,6 +185,7 @@ mod tests {
             A wrote 1 and ended before C began.
             But C read nothing.</failure>
                     </testcase>
+                    <testcase name="complete" classname="check"/>
                     <testcase name="faults" classname="check">
                         <error message="kill: 1 indeterminate; partition: 1 installed: `kill` had no confirmed effect: the kernel forbids it" type="unknown">kill: 1 indeterminate; partition: 1 installed: `kill` had no confirmed effect: the kernel forbids it</error>
                     </testcase>

@@ -338,7 +338,7 @@ mod tests {
 
                 verdict     Valid (exit code 0)
                 result      Linearizable: 100 operations
-                checks      Valid    linearizable, faults, exercised-under-fault, crash
+                checks      Valid    linearizable, complete, faults, exercised-under-fault, crash
                 faults      1 partition on 5 nodes in 10 s
                 available   96.0 % of reads succeeded
                 recovery    longest recovery after a heal 10 ms
@@ -377,7 +377,7 @@ mod tests {
                 verdict     Invalid, did not recover (exit code 1)
                 result      Not linearizable: a history of 100 operations
                 checks      Invalid  linearizable: a read was stale
-                            Valid    faults, exercised-under-fault, crash
+                            Valid    complete, faults, exercised-under-fault, crash
                 faults      1 partition on 5 nodes in 10 s
                 available   96.0 % of reads succeeded
                 recovery    not recovered 10 s after the last heal

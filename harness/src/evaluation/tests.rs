@@ -123,7 +123,12 @@ fn a_valid_run_makes_up_only_for_inconclusive_runs_of_its_own_case() {
         code(&campaign([inconclusive(InconclusiveKind::NothingTested, "faults"), other()])),
         2
     );
-    assert_eq!(code(&campaign([run(&[READ_ONLY]), other()])), 0);
+    // An accepted failure has masked the only run of its case.
+    let mut masked = campaign([run(&[READ_ONLY]), other()]);
+    assert_eq!(code(&masked), 2);
+    let hint = finished(&masked).items.remove(0).detail.unwrap();
+    masked.request.untested.waived.insert(hint.split_once("--waive ").unwrap().1.to_owned());
+    assert_eq!(code(&masked), 0);
 }
 
 #[test]

@@ -68,6 +68,11 @@ impl ChildRuns {
         })
     }
 
+    /// Lets this process receive the stop signals again, so that it can make a run itself.
+    pub(crate) fn end(self) -> io::Result<()> {
+        Ok(sigprocmask(SigmaskHow::SIG_SETMASK, Some(&self.before), None)?)
+    }
+
     /// Sets the time at which every pool kills its remaining runs. `None` removes the limit.
     pub(crate) fn set_deadline(&self, deadline: Option<Instant>) {
         self.kill_at.set(deadline);

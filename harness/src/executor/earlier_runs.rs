@@ -58,25 +58,40 @@ pub(crate) fn make(run: &mut ResolvedRun) -> anyhow::Result<bool> {
         output::note(&output::one_line(&check.summary));
     }
     run.earlier_checks = checks;
-    Ok(!runs.is_stopped())
+    if runs.is_stopped() {
+        return Ok(false);
+    }
+    runs.end()?;
+    Ok(true)
 }
 
 /// Makes the earlier runs, and then `run` in this process. A failure of an earlier run counts even if the
 /// main run is stopped or does not start.
 pub(crate) fn and_main_run(mut run: ResolvedRun) -> anyhow::Result<(Option<Finished>, Tally)> {
     let goes_on = make(&mut run)?;
-    let has_failed = run.earlier_checks.iter().any(|check| check.verdict == Verdict::Invalid);
-    let is_start = run.earlier_checks.iter().all(|check| check.summary.contains(NOT_STARTED));
-    let finished = match if goes_on { start::run(run) } else { Ok(None) } {
-        Err(error) if has_failed && !is_start => {
-            output::note(&format!("error: {error:#}"));
-            None
+    let checks = run.earlier_checks.clone();
+    let has_failed_later =
+        |check: &Check| check.verdict == Verdict::Invalid && !check.summary.contains(NOT_STARTED);
+    match if goes_on { start::run(run) } else { Ok(None) } {
+        Ok(Some(finished)) => {
+            let tally = tally_of(Some(&finished));
+            return Ok((Some(finished), tally));
         }
-        finished => finished?,
-    };
-    let mut tally = tally_of(finished.as_ref());
-    tally.extend((has_failed && finished.is_none()).then_some(Exit::Invalid));
-    Ok((finished, tally))
+        Ok(None) => {}
+        Err(error) if checks.iter().any(has_failed_later) => {
+            output::note(&format!("error: {error:#}"));
+        }
+        Err(error) => return Err(error),
+    }
+    Ok((None, without_main_run(&checks)))
+}
+
+/// The tally of a command that has only the `checks` of its earlier runs.
+pub(crate) fn without_main_run(checks: &[Check]) -> Tally {
+    let mut tally = tally_of(None);
+    let has_failed = checks.iter().any(|check| check.verdict == Verdict::Invalid);
+    tally.extend(has_failed.then_some(Exit::Invalid));
+    tally
 }
 
 /// Makes one run beside the folder of the `main` run. None if the user has stopped the command before.

@@ -14,10 +14,10 @@ use super::pool::{ChildRun, Pool, Request};
 use super::run_record::RunRecord;
 use super::running::Running;
 use crate::failure::Evidence;
+use crate::run::RunSpec;
 use crate::run::detection::evidence::{has_ended, has_load};
 use crate::run::records::{cut_off, own_files};
 use crate::run::sealed_world::spin;
-use crate::run::{RunSpec, judging};
 
 /// Estimated time that a run takes beyond its time limit: for the start, the final operations and
 /// the checks.
@@ -229,7 +229,7 @@ fn complete_files(run: &mut ChildRun, needs_check: bool) -> anyhow::Result<()> {
     let Some(folder) = run.folder.as_deref() else { return Ok(()) };
     if needs_check && has_load(folder) {
         let recorded = cut_off::read(folder)?;
-        let results = judging::judge_recorded(folder, &recorded)?.results;
+        let results = crate::run::judge_recorded(folder, &recorded)?.results;
         (run.exit, run.results) = (results.exit(), Some(results));
     } else if needs_check {
         cut_off::examine_nodes(folder)?;

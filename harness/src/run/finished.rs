@@ -1,12 +1,18 @@
 //! The result of a run.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
+use check::budget::CheckBudget;
+use check::promise;
+use report::analysis::{self, Judged};
 use report::exit_code::{self, Tally};
-use report::figures::Figures;
+use report::figures::{Figures, Recording};
+use report::recorded_run::RecordedRun;
 use report::results::Results;
-use report::{recorded_run, terminal};
+use report::{files, recorded_run, terminal};
 use workloads::checker::Check;
+
+use super::{detection, judging};
 
 /// A run that has a verdict.
 #[derive(Debug, serde::Serialize, serde::Deserialize)]
@@ -38,7 +44,7 @@ impl Finished {
 
     /// One check for each entry of `failures.json`, with a sentence and an example of that failure alone.
     pub fn failures(&self) -> Vec<Check> {
-        super::detection::read(&self.folder).into_iter().map(|failure| failure.check).collect()
+        detection::read(&self.folder).into_iter().map(|failure| failure.check).collect()
     }
 
     /// The summary that the command line prints.
@@ -65,4 +71,22 @@ pub(crate) fn tally_of(finished: Option<&Finished>) -> Tally {
     let mut tally = Tally::planned(1);
     tally.extend(finished.map(|finished| finished.results.exit()));
     tally
+}
+
+/// Judges the run in this folder by its files, and writes its report.
+pub(crate) fn judge_recorded<'a>(
+    folder: &Path,
+    run: &'a RecordedRun,
+) -> anyhow::Result<Judged<'a>> {
+    let parts = promise::parts_of_run(folder, &run.info)?;
+    let budget = CheckBudget::start(std::time::Duration::from_secs(60), 2 << 30);
+    let effects = report::effects::RunEffects::of_run(&run.info);
+    let mut checks =
+        judging::checks(&parts, &effects, &run.events, &run.faults, &run.facts, &budget);
+    checks.extend(recorded_run::node_checks(folder)?);
+    let recording = Recording::new(&run.info, &run.facts, &run.events, &run.faults);
+    let judged = analysis::judge(Some(folder), recording, checks);
+    files::write_judged(folder, &judged)?;
+    detection::write(folder, &judged.results)?;
+    Ok(judged)
 }

@@ -2,23 +2,15 @@
 
 pub(crate) mod durability;
 
-use std::path::Path;
-
-use check::budget::CheckBudget;
 use check::promise::{self, Part};
 use nemesis::record::FaultRecord;
-use report::analysis::{self, Judged};
 use report::checklist::{self, NOT_CHECKED};
 use report::effects::RunEffects;
-use report::figures::Recording;
-use report::files;
-use report::recorded_run::{self, RecordedRun};
 use report::results::RunFacts;
 use workloads::checker::{Budget, Check, Verdict};
 use workloads::history::{Event, EventKind};
 
 use self::durability::Durability;
-use super::detection;
 use super::phases::exercised;
 use super::visibility::Visibility;
 
@@ -102,21 +94,4 @@ mod tests {
         };
         assert_eq!(["counter", "set"].map(worst), [Verdict::Valid, Verdict::Unknown].map(Some));
     }
-}
-
-/// Judges the run in this folder by its files, and writes its report.
-pub(crate) fn judge_recorded<'a>(
-    folder: &Path,
-    run: &'a RecordedRun,
-) -> anyhow::Result<Judged<'a>> {
-    let parts = promise::parts_of_run(folder, &run.info)?;
-    let budget = CheckBudget::start(std::time::Duration::from_secs(60), 2 << 30);
-    let effects = report::effects::RunEffects::of_run(&run.info);
-    let mut checks = checks(&parts, &effects, &run.events, &run.faults, &run.facts, &budget);
-    checks.extend(recorded_run::node_checks(folder)?);
-    let recording = Recording::new(&run.info, &run.facts, &run.events, &run.faults);
-    let judged = analysis::judge(Some(folder), recording, checks);
-    files::write_judged(folder, &judged)?;
-    detection::write(folder, &judged.results)?;
-    Ok(judged)
 }

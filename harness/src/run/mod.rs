@@ -61,7 +61,7 @@ use self::nodes::cluster::{Cluster, ClusterError};
 pub(crate) use self::spec::World;
 
 pub use self::finished::Finished;
-pub(crate) use self::finished::tally_of;
+pub(crate) use self::finished::{judge_recorded, tally_of};
 use self::load::runner::RunnerError;
 pub(crate) use self::phases::recording::Recorded;
 pub(crate) use self::phases::recording::{Setting, record};

@@ -6,7 +6,6 @@ use platform::output;
 use report::exit_code::Tally;
 use report::terminal;
 
-use crate::run::judging;
 use crate::run::records::cut_off;
 
 /// Options of `report`.
@@ -18,7 +17,7 @@ pub(crate) struct ReportArgs {
 
 pub(crate) fn run(ReportArgs { run: folder }: &ReportArgs) -> anyhow::Result<Tally> {
     let run = cut_off::read(folder)?;
-    let judged = judging::judge_recorded(folder, &run)?;
+    let judged = crate::run::judge_recorded(folder, &run)?;
     if let Some(line) = run.truncated {
         output::note(&format!("history.jsonl: line {line} is truncated and was left out"));
     }

@@ -23,11 +23,11 @@ pub(crate) fn run(spec: RunSpec) -> anyhow::Result<Tally> {
     if let Some(sentence) = unread_replicas(&run) {
         output::note(&format!("warning: {sentence}"));
     }
-    match run.spec.runs {
-        1 => Ok(earlier_runs::and_main_run(run)?.1),
-        _ => {
-            earlier_runs::make(&mut run)?;
-            Ok(series::run(&run)?)
-        }
+    if run.spec.runs == 1 {
+        Ok(earlier_runs::and_main_run(run)?.1)
+    } else if earlier_runs::make(&mut run)? {
+        Ok(series::run(&run)?)
+    } else {
+        Ok(earlier_runs::without_main_run(&run.earlier_checks))
     }
 }

@@ -105,7 +105,7 @@ mod tests {
         let xml = render(&record(vec![kill, pause], runs)).unwrap();
         expect![[r#"
             <?xml version="1.0" encoding="UTF-8"?>
-            <testsuites name="nightly" tests="2" skipped="1" failures="1" errors="0" time="140.000">
+            <testsuites name="nightly" tests="3" skipped="1" failures="1" errors="1" time="140.000">
                 <testsuite name="register" tests="2" skipped="1" errors="0" failures="1" time="140.000">
                     <testcase name="register kill" classname="run" time="140.000">
                         <failure message="every key has a legal order" type="invalid">every key has a legal order
@@ -115,6 +115,12 @@ mod tests {
                     </testcase>
                     <testcase name="register pause" classname="run" time="0.000">
                         <skipped message="not run, out of time"/>
+                    </testcase>
+                </testsuite>
+                <testsuite name="suite" tests="1" skipped="0" errors="1" failures="0" time="0.000">
+                    <testcase name="everything was tested">
+                        <error message="register pause did not run" type="unknown">register pause did not run
+            hint: raise --budget; or waive this requirement: --waive budget</error>
                     </testcase>
                 </testsuite>
             </testsuites>

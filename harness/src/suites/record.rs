@@ -414,7 +414,9 @@ mod tests {
     #[test]
     fn a_pass_needs_an_end_and_says_how_many_cases_ran() {
         let cases = vec![case("register", "kill"), case("set", "kill")];
-        let night = record(cases.clone(), vec![run(&cases[0], 1, 0)]);
+        let mut night = record(cases.clone(), vec![run(&cases[0], 1, 0)]);
+        assert_eq!(night.evaluate().tally().exit_code(), 2);
+        night.campaign.request.untested.waived.insert("budget".to_owned());
         assert_eq!(
             (night.evaluate().tally().exit_code(), &*night.headline(&night.evaluate())),
             (0, "valid, 1 of 2 cases ran")

@@ -173,3 +173,22 @@ impl Service {
         }
     }
 }
+
+/// The network counters of a container.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct Traffic {
+    /// Number of connections that were not accepted.
+    pub refused: u64,
+    /// Number of TCP segments with data, and of datagrams other than name lookups.
+    pub sent: u64,
+}
+
+impl Traffic {
+    pub fn since(self, earlier: Traffic) -> Traffic {
+        Traffic {
+            refused: self.refused.saturating_sub(earlier.refused),
+            sent: self.sent.saturating_sub(earlier.sent),
+        }
+    }
+}

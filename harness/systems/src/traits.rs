@@ -190,7 +190,7 @@ pub trait System: Nodes {
 
     /// The network counters of a container of a system with its own load; none if it does not run.
     #[doc(hidden)]
-    fn traffic(&self, _node: NodeId) -> BoxFuture<'_, Option<crate::own_load::Traffic>> {
+    fn traffic(&self, _node: NodeId) -> BoxFuture<'_, Option<crate::service::Traffic>> {
         Box::pin(async { None })
     }
 

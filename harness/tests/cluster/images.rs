@@ -209,7 +209,7 @@ pub(crate) fn latest(dir: &TestFolder) -> RunFolder {
     RunFolder(dir.path().join("results/latest").canonicalize().expect("a run was made"))
 }
 
-const SHORT: &str = "--adapter adapter.toml --workload unique-ids --nodes 2 --keys 1 --concurrency 2 --rate 20 --seed 1 --platform namespaces";
+const SHORT: &str = "--adapter adapter.toml --workload unique-ids --nodes 2 --keys 1 --concurrency 2 --rate 20 --seed 1 --platform namespaces --waive control";
 
 fn the_settings_of_an_image_apply() {
     let dir = with_sleeper();

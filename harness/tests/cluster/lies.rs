@@ -152,7 +152,7 @@ fn run(&(_, switch, options, code, texts): &Case) {
     let recovery_limit = if code == 0 { "30s" } else { "3s" };
     let arguments = format!(
         "--system=command --adapter=liar.toml --platform=namespaces --workload=set --nodes=3 --keys=1 \
-         --rate=100 --seed=1 --recovery-limit={recovery_limit} {}",
+         --rate=100 --seed=1 --waive=control --recovery-limit={recovery_limit} {}",
         options.join(" ")
     );
     let ended = dir.expect_run(code, &arguments.split(' ').collect::<Vec<_>>());

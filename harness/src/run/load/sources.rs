@@ -53,11 +53,12 @@ pub(in crate::run) fn scheduler(
         }
         if needs_fresh_keys(run, part.workload) {
             generator = own_keys::fresh(generator, position);
-        } else if spec.rate_probe
+        } else if (spec.rate_probe || spec.control.is_some())
             && combined::reason_to_run_alone(&description, part.workload).is_none()
         {
-            // State that outlives the probe must not reach the keys of the run.
-            generator = own_keys::separate(generator, run.parts.len() + position);
+            // State that outlives a probe or a control must not reach the keys of a later run.
+            let of_control = spec.control.map_or(0, |_| 100 + (run.seed % 100) as usize);
+            generator = own_keys::separate(generator, of_control + run.parts.len() + position);
         } else if run.parts.len() > 1 {
             generator = own_keys::separate(generator, position);
         }

@@ -340,7 +340,7 @@ impl System for Described {
         self.wire.abandon_load();
     }
 
-    fn traffic(&self, node: NodeId) -> BoxFuture<'_, Option<crate::own_load::Traffic>> {
+    fn traffic(&self, node: NodeId) -> BoxFuture<'_, Option<crate::service::Traffic>> {
         self.wire.traffic(node)
     }
 

@@ -80,25 +80,6 @@ pub fn is_driver(command: &str) -> bool {
     Kind::of(command).is_some_and(Kind::is_driver)
 }
 
-/// The network counters of a container.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[doc(hidden)]
-pub struct Traffic {
-    /// Number of connections that were not accepted.
-    pub refused: u64,
-    /// Number of TCP segments with data, and of datagrams other than name lookups.
-    pub sent: u64,
-}
-
-impl Traffic {
-    pub fn since(self, earlier: Traffic) -> Traffic {
-        Traffic {
-            refused: self.refused.saturating_sub(earlier.refused),
-            sent: self.sent.saturating_sub(earlier.sent),
-        }
-    }
-}
-
 /// A test command in its container.
 #[derive(Debug)]
 #[non_exhaustive]

@@ -14,8 +14,8 @@ use platform::NodeId;
 use record::commands::SINGLETON;
 use report::assertions::Assertions;
 use report::words;
-use systems::own_load::{FIRST, PlacedCommand, Traffic, is_check, is_driver};
-use systems::service::Exposure;
+use systems::own_load::{FIRST, PlacedCommand, is_check, is_driver};
+use systems::service::{Exposure, Traffic};
 use tokio::time::sleep;
 
 use super::{Observed, Subject, text};
