@@ -36,7 +36,7 @@ const HEADINGS: [&str; 13] = [
 /// The last line of an uncaught exception of Node.js.
 const NODE_FOOTER: &str = "Node.js v";
 /// Parts of the lines with which runtimes and servers announce the exception of a thread or handler.
-const ANNOUNCEMENTS: [&str; 12] = [
+pub(crate) const ANNOUNCEMENTS: [&str; 12] = [
     "Exception in thread",
     "Exception in callback",
     "Exception in ASGI",

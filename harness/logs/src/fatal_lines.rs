@@ -58,7 +58,7 @@ const STARTS: [(&str, Alarm); 13] = [
     ("SIGILL: ", Alarm::Dump),
 ];
 /// Parts of lines. A program may crash in the middle of a line of its own.
-const PARTS: [(&str, Alarm); 27] = [
+const PARTS: [(&str, Alarm); 28] = [
     ("corrupted size vs. prev_size", Alarm::Fatal),
     ("corrupted double-linked list", Alarm::Fatal),
     ("double free or corruption", Alarm::Fatal),
@@ -87,6 +87,8 @@ const PARTS: [(&str, Alarm); 27] = [
     ("panic recovered", Alarm::Survived),
     ("ecovered from panic", Alarm::Survived),
     ("] Check failed: ", Alarm::Fatal),
+    // Ruby.
+    (" terminated with exception (report_on_exception", Alarm::ThreadException),
     // Redis and Valkey.
     (" BUG REPORT START", Alarm::Dump),
 ];

@@ -12,3 +12,4 @@ pub mod log_text;
 #[doc(hidden)]
 pub mod pattern;
 mod tracebacks;
+pub mod wrapped;

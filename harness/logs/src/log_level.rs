@@ -53,6 +53,8 @@ fn by_word(line: &str) -> Option<LogLevel> {
             || (before.ends_with('[') && after.trim_start().starts_with(']'));
         match if is_marked { by_name(&word.to_ascii_uppercase()) } else { by_name(word) } {
             None => {}
+            // A name such as `ERROR_LOG` is no level.
+            Some(_) if before.ends_with('_') || after.starts_with(['_', '=']) => {}
             Some(_) if is_prose(before) => return None,
             // PostgreSQL refuses a client's statement or session in this way.
             Some(_) if ["ERROR", "FATAL"].contains(&word) && is_after_level_of_postgres(after) => {
@@ -70,7 +72,7 @@ fn is_after_level_of_postgres(text: &str) -> bool {
 }
 
 /// Whether this start of a line is a sentence, and not a time with the name of a thread or logger.
-fn is_prose(head: &str) -> bool {
+pub(crate) fn is_prose(head: &str) -> bool {
     let is_word = |word: &&str| word.bytes().all(|byte| byte.is_ascii_lowercase());
     let has_time = head.bytes().any(|byte| byte.is_ascii_digit());
     head.split_whitespace().filter(is_word).count() > usize::from(has_time)
@@ -141,6 +143,7 @@ mod tests {
             ("2026-11-22 13:05:01.660 UTC PANIC:  could not write", Some(Fatal)),
             ("13:05:01 the peer answered FATAL", None),
             ("wrote CRITICAL", None),
+            ("13:05:01 FATAL_COUNT=0 ON_ERROR=stop", None),
             ("2026-01-01T00:00:00Z \x1b[31mFATAL\x1b[0m replicas differ", Some(Fatal)),
             ("\x1b[32mINFO\x1b[0m FATAL is a key", Some(Info)),
             ("\x1b[31mFATA\x1b[0m[0003] no wal", Some(Fatal)),

@@ -1,6 +1,7 @@
 //! Chooses and starts negative controls: short runs without faults that end by breaking their cluster, to
 //! show that the test would notice. `run/phases/control` has that last phase.
 
+use std::path::Path;
 use std::time::Duration;
 
 use nemesis::fault::{FaultKind, Requirement};
@@ -8,14 +9,18 @@ use serde::{Deserialize, Serialize};
 use systems::Adapter;
 use workloads::workload::Workload;
 
-use super::pool::ChildRun;
+use super::child_runs::ChildRuns;
+use super::pool::{ChildRun, Pool, Request};
 use crate::run::phases::control::Observed;
+use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::spec::{Breakage, SpareClients};
 use crate::run::{RunSpec, combined};
 use crate::usage::BadUsage;
 
 /// Most runs for one control. By chance, the operations of a run may leave the initial state.
 const ATTEMPTS_MAX: u64 = 3;
+/// Time after which a run is killed, beside the time for its recoveries and its services.
+const TIMEOUT: Duration = Duration::from_secs(600);
 /// Most built-in workloads that get a control. Each control starts a cluster of its own.
 const WORKLOADS_MAX: usize = 4;
 /// Number of lines of stderr that are quoted for a control without a result.
@@ -114,6 +119,17 @@ pub(crate) fn with_attempts(
         }
         seed += 1;
     }
+}
+
+/// Makes the short run `spec` in the folder `out`. None if the user has stopped the command before.
+pub(crate) fn execute(
+    runs: &ChildRuns,
+    spec: &RunSpec,
+    out: &Path,
+) -> std::io::Result<Option<ChildRun>> {
+    let of_services = ResolvedRun::resolve(spec.clone()).map(|run| run.time_of_services());
+    let limit = TIMEOUT + spec.recovery_limit * 4 + of_services.unwrap_or_default();
+    Pool::new(runs, 1).one_within((), Request::new(spec.clone(), out), limit)
 }
 
 impl ChildRun {

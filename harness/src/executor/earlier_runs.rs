@@ -7,7 +7,7 @@ use report::exit_code::{Exit, Tally};
 use workloads::checker::{Check, Verdict};
 
 use super::child_runs::ChildRuns;
-use super::pool::{ChildRun, Pool, Request};
+use super::pool::ChildRun;
 use super::{controls, rate_probe};
 use crate::failure::InconclusiveKind;
 use crate::run::prepare::resolved::ResolvedRun;
@@ -46,8 +46,10 @@ pub(crate) fn make(run: &mut ResolvedRun) -> anyhow::Result<bool> {
                     return Ok((crate::run::phases::control::Observed::Missing, true));
                 };
                 let observed = child.observed();
+                let has_results = child.results.is_some();
+                let child_has_failed = !child.evidence().failures.is_empty();
                 let check = check_of(&child, "the negative control", observed.check());
-                let is_last = child.results.is_none() || check.verdict == Verdict::Invalid;
+                let is_last = !has_results || child_has_failed;
                 last = Some(check);
                 Ok((observed, is_last))
             })?;
@@ -102,8 +104,7 @@ fn one(
     name: &str,
 ) -> anyhow::Result<Option<ChildRun>> {
     let out = main.spec.out.join(format!("{name}-{}", random_seed()));
-    let mut request = Some(((), Request::new(spec, &out)));
-    Ok(Pool::new(runs, 1).next_in_order(|| Ok(request.take()))?.map(|((), run)| run))
+    Ok(controls::execute(runs, &spec, &out)?)
 }
 
 /// Returns `otherwise`, unless the run has failed or is undecided. Only such a run keeps its files.
@@ -115,7 +116,10 @@ fn check_of(run: &ChildRun, what: &str, otherwise: Check) -> Check {
         let found = run.folder.as_deref().and_then(|it| crate::run::detection::find(it, failure));
         let found = found.map_or_else(|| failure.to_string(), |it| it.sentence().to_owned());
         let summary = format!("{what} failed the check `{}`: {found}; see {folder}", failure.check);
-        return Check::new(&otherwise.name, Verdict::Invalid, summary);
+        // A failed recovery is no violation, and must not hide the exit code 3 of the main run.
+        let is_violation = evidence.exit() == Exit::Invalid;
+        let verdict = if is_violation { Verdict::Invalid } else { Verdict::Unknown };
+        return Check::new(&otherwise.name, verdict, summary);
     }
     if let Some(it) = undecided.filter(|_| !run.interrupted) {
         let summary = format!("{what} is undecided; see {folder}");
@@ -125,6 +129,7 @@ fn check_of(run: &ChildRun, what: &str, otherwise: Check) -> Check {
             format!("{}: {}", it.check, it.reason),
         );
     }
-    run.remove();
+    // Nothing in this new folder is the user's. The user may delete what cannot be deleted here.
+    let _ = run.out.as_ref().map(std::fs::remove_dir_all);
     otherwise
 }

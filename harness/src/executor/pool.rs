@@ -87,7 +87,7 @@ fn io_error(error: anyhow::Error) -> io::Error {
 pub(crate) struct ChildRun {
     pub(crate) exit: Exit,
     /// The `out` folder of a [`Request::InFolder`]; `None` for other requests.
-    out: Option<PathBuf>,
+    pub(super) out: Option<PathBuf>,
     /// The folder that the run created in `out`.
     pub(crate) folder: Option<PathBuf>,
     /// The results that the run wrote into `folder`. `None` if the run ended before its checks.
@@ -304,6 +304,30 @@ impl<'a, T> Pool<'a, T> {
         let mut waiting = Some((tag, request));
         let ended = self.next_in_order(|| Ok(waiting.take()))?;
         Ok(ended.map(|(_, run)| run).filter(|run| !run.interrupted))
+    }
+
+    /// Like [`Pool::one`], but also returns a run that the user has stopped, and kills the run once `limit`
+    /// has passed. Returns `None` if this process was asked to stop earlier.
+    pub(crate) fn one_within(
+        &mut self,
+        tag: T,
+        request: Request,
+        limit: Duration,
+    ) -> io::Result<Option<ChildRun>> {
+        if self.is_stopped() {
+            return Ok(None);
+        }
+        self.start(tag, request)?;
+        let mut deadline = Some(Instant::now() + limit);
+        loop {
+            self.wait(deadline)?;
+            if let Some((_, run)) = self.take(0) {
+                return Ok(Some(run));
+            }
+            if deadline.take_if(|deadline| *deadline <= Instant::now()).is_some() {
+                self.signal(Signal::SIGKILL);
+            }
+        }
     }
 
     /// Waits for the oldest run in the pool, and meanwhile fills free slots from `requests`. So the

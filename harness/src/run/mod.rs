@@ -212,8 +212,9 @@ pub(crate) fn assemble(
     if spec.earlier_release {
         system.repeat_earlier_release();
     }
-    let cluster =
+    let mut cluster =
         cluster.with_positions_of(system.clone()).of_earlier_release(spec.earlier_release);
+    cluster.may_have_single_copies = options.adapter.is_some();
     let programs =
         upgrade::programs(spec, &options.description()).map_err(std::io::Error::other)?;
     let cluster = Arc::new(cluster.on_disks(disks).moved(moved).with_programs(programs));

@@ -11,7 +11,6 @@ use crate::evaluation::controls::{has_passed, title};
 use crate::executor::controls::{self, Control};
 use crate::executor::folder::RUNS;
 use crate::executor::jobs::Job;
-use crate::executor::pool::{Pool, Request};
 use crate::outcome::RunPurpose;
 use crate::run::phases::control::Observed;
 use crate::run::{RunSpec, random_seed};
@@ -59,9 +58,7 @@ impl Driver<'_> {
         let plan = RunPlan { purpose: RunPurpose::Preflight, ..RunPlan::default() };
         let plan = note_start(&root, &mut job, plan)?;
         let out = root.join(RUNS).join(job.slot);
-        let mut request = Some(((), Request::new(spec.clone(), &out)));
-        let Some(((), child)) = Pool::new(self.runs, 1).next_in_order(|| Ok(request.take()))?
-        else {
+        let Some(child) = controls::execute(self.runs, &spec, &out)? else {
             dismiss(&out)?;
             return Ok((Observed::NotMade { reason: "stopped".to_owned() }, true));
         };

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::bail;
 use clap::Args;
 use platform::output;
+use report::checklist;
 use report::exit_code::Tally;
 
 use crate::acceptance::{Accepted, AcceptedFile, Entry, LeftOut};
@@ -18,11 +19,13 @@ use crate::explain::kept_test::{self, KeptTest};
 use crate::explain::oracle::Oracle;
 use crate::explain::rerun;
 use crate::explain::seeds::{SeedSweep, is_measured};
-use crate::failure::{Evidence, FaultEffects, FaultsAndSettings, RunConditions, Signature};
+use crate::failure::{CRASH, Evidence, FaultEffects, FaultsAndSettings, RunConditions, Signature};
 use crate::grouping::{self, FailureGroup};
 use crate::run::detection::evidence;
 use crate::run::prepare::subject::Subject;
 use crate::usage::{BadUsage, duration};
+
+const OF_EARLIER_RUNS: [&str; 2] = [checklist::CONTROL, checklist::RATE_PROBE];
 
 /// Options of `accept`.
 #[derive(Debug, Args)]
@@ -80,6 +83,15 @@ pub(crate) fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
         let hint = "a file that `hunt` or `shrink` wrote, or the folder of a failed run";
         bail!(BadUsage(format!("{} names no finding\nhint: {hint}", args.finding.display())));
     }
+    if let Some(check) =
+        given.finding.failures.iter().find(|it| OF_EARLIER_RUNS.contains(&&*it.check))
+    {
+        bail!(BadUsage(format!(
+            "the check `{}` only reports the failure of an earlier run\n\
+             hint: accept the folder of that run, which the check's summary names",
+            check.check
+        )));
+    }
     if let Some(earlier) =
         covering(&given, &accepted).filter(|_| replaced.is_none() && args.leave_out.is_empty())
     {
@@ -99,7 +111,10 @@ pub(crate) fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
         deadline: Instant::now() + args.budget,
         leave_out: &args.leave_out,
     };
-    let examined = lab.examine(given, &accepted);
+    let examined = lab.examine(given, &accepted).and_then(|mut test| {
+        test.iter_mut().try_for_each(|test| lab.add_consequences(test))?;
+        Ok(test)
+    });
     remove_folder(&lab.folder)?;
     let Some(KeptTest { mut scenario, finding, .. }) = examined?.filter(|_| !runs.is_stopped())
     else {
@@ -217,6 +232,26 @@ impl Lab<'_> {
             tested.finding.consequences = given.finding.consequences;
         }
         Ok(Some(tested))
+    }
+
+    /// A search ends a run at its crash. Once the crash is accepted, runs go on, so this makes such a run and
+    /// lists the failed recovery that follows from the crash.
+    fn add_consequences(&self, test: &mut KeptTest) -> anyhow::Result<()> {
+        let finding = &test.finding;
+        if finding.failures.iter().any(|it| it.check != CRASH) || !finding.consequences.is_empty() {
+            return Ok(());
+        }
+        let spec = test.spec(None)?.stop_at_crash(false);
+        let request = Request::with_scenario(&spec, String::new(), &self.folder.join("whole"))?;
+        let run = Pool::new(self.runs, 1).one((), request)?.and_then(|run| run.folder);
+        let finding = &mut test.finding;
+        for failure in run.iter().flat_map(|run| crate::run::detection::read(run)) {
+            let is_own = |cause: &Signature| finding.failures.iter().any(|it| it.names(cause));
+            if failure.signature.check != CRASH && failure.caused_by.iter().any(is_own) {
+                finding.consequences.push(failure.signature);
+            }
+        }
+        Ok(())
     }
 
     /// Makes the experiments on a failed run, and returns the smallest run that has failed.

@@ -72,8 +72,14 @@ pub(crate) fn run(spec: &CompareSpec) -> anyhow::Result<Tally> {
         output::note(&format!("the case {case} was not compared: {remedy} --waive {option}"));
         lacks_case |= !is_waived;
     }
+    // A suite run judges its own runs, and may have accepted their failures.
+    let has_failed_run = could_take_turns && comparison.b.verdicts.keys().any(|it| it != "valid");
+    if *fail_on_regression && has_failed_run {
+        output::note("B has a run that is not valid, so its metrics prove nothing");
+    }
     let is_undecided = *fail_on_regression
         && (lacks_case
+            || has_failed_run
             || comparison.may_serve_less()
             || comparison.has_clear_slowdown()
             || could_take_turns && comparison.needs_turns());

@@ -145,7 +145,9 @@ fn a_file_means_the_same_in_both_worlds() {
         expect(
             &dir,
             0,
-            &format!("--adapter compose.json --faults none --time-limit 1s --world {world}"),
+            &format!(
+                "--adapter compose.json --faults none --time-limit 1s --world {world} --waive control"
+            ),
             &[],
         );
         let run = latest(&dir);

@@ -62,10 +62,11 @@ fn the_rate_fits_the_system() {
 
 fn nodes_that_never_joined() {
     for (switch, line, code, text) in [
-        ("reads", "", 0, "cluster: n1, n2 and n3 return the same data"),
-        ("fails-over", "", 0, "cluster: n2 took over when n1 was killed"),
-        ("outside", "", 2, "no other node leads"),
-        ("outside", "cluster.failover = false", 0, "verdict     Valid"),
+        ("reads", "", 0, "cluster: all nodes return the same data"),
+        // n1 serves alone, so the failover of n2 says nothing about n3.
+        ("fails-over", "", 2, "n3 served no operation"),
+        ("outside", "", 2, "no node leads"),
+        ("outside", "cluster.failover = false", 0, "waived: `failover = false`"),
         ("empty", "cluster.failover = false", 2, "n2 returns different data (null)"),
     ] {
         expect(&replicas(switch, line), code, &format!("{RUN} --rate=20"), text);
@@ -79,7 +80,7 @@ fn nodes_can_wait_for_the_first_node() {
 }
 
 const RESTART: &str = "--adapter=mine.toml --world=sealed --seed=1 --nodes=1 --keys=1 --rate=10 \
-                       --faults=kill --interval=2s --time-limit=7s --recovery-limit=100s";
+                       --faults=kill --interval=2s --time-limit=7s --recovery-limit=100s --waive=control";
 
 /// The virtual seconds of the only run.
 fn length(dir: &TestFolder) -> u64 {
@@ -95,7 +96,7 @@ fn a_node_that_is_gone() {
 
 fn a_run_of_a_search_ends_at_a_panic() {
     let dir = folder_with("panics-and-stays-down");
-    expect(&dir, 1, &format!("{RESTART} --stop-at-crash"), "the run ended at the crash of n1");
+    expect(&dir, 1, &format!("{RESTART} --stop-at-crash"), "the run ended when n1 crashed");
     assert!(length(&dir) < 7, "{}", length(&dir));
 
     let hunt = "hunt mine.toml --world=sealed --jobs=1 --seed=1 --findings=1 --explain-budget=0s";

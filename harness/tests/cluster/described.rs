@@ -88,7 +88,7 @@ fn run(dir: &TestFolder, description: &str, code: i32, options: &str) -> Ended {
     fs::write(system.join("stack.jq"), MODEL).expect("the folder is ours");
     std::os::unix::fs::symlink(program, system.join("client")).expect("the folder is ours");
     let options = format!(
-        "--platform=namespaces --workload=stack --nodes=3 --keys=1 --rate=40 --seed=1 {options}"
+        "--platform=namespaces --workload=stack --nodes=3 --keys=1 --rate=40 --seed=1 --waive=control {options}"
     );
     let arguments = ["--adapter=my system/stack.toml"].into_iter().chain(options.split(' '));
     dir.expect_run(code, &Vec::from_iter(arguments))

@@ -49,7 +49,7 @@ const HEALTHY: Situation =
     Nodes("", "--rate 30 --step '1s for 300ms: power-loss one, after answer' --near 1s");
 const BROKEN: Situation = Nodes(
     "forgets two-leaders digests-differ",
-    "--rate 30 --step '1s for 300ms: kill all' --limit 'p50 under 1ns' --waive control",
+    "--rate 30 --step '1s for 300ms: kill n1' --limit 'p50 under 1ns' --waive control",
 );
 const CRASHES: Situation = Nodes("crashes-under-load", "--nodes 1 --rate 500");
 /// Nothing succeeds, and the fault's event never comes.

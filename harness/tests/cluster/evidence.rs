@@ -74,7 +74,7 @@ impl Server {
     #[track_caller]
     fn run(&self, options: &[&str], code: i32, said: &str) -> TestFolder {
         let usual = "--adapter=mine.toml --nodes=1 --keys=1 --rate=40 --faults=none --seed=1 \
-                     --time-limit=4s";
+                     --time-limit=4s --waive=control";
         let dir = self.describe();
         let ended = dir.run(&Vec::from_iter(usual.split(' ').chain(options.iter().copied())));
         ended.assert_code(code);

@@ -397,7 +397,8 @@ fn a_kept_test_outlives_its_event() {
     assert_has(&project.expect(1, "confirm kept.toml", &[]).stdout, &["still there"]);
 
     project.edit("store.py", rewrite, append);
-    let repaired = project.expect(0, "--scenario kept.toml", &[]);
+    let repaired = project.expect(2, "--scenario kept.toml", &[]);
+    project.expect(0, "--scenario kept.toml --waive events", &[]);
     assert_has(&repaired.stdout.replace('\n', " "), &["never came"]);
     // Without the record of a fault that struck, a missing event may be a typing error.
     project.expect(2, &format!("{RUN} --time-limit 2s --step"), &[step]);
@@ -456,8 +457,8 @@ fn a_description_limits_the_failover() {
     project.repair_cache();
     project.edit("adapter.toml", "format = 2", "format = 2\nlimit = ['failover under 2s']");
     let run = format!("{RUN} --time-limit 6s --step");
-    project.expect(0, &run, &["1s for 1s: kill n1"]);
-    project.expect(0, &run, &["1s for 4s: kill all"]);
+    assert_has(&project.expect(2, &run, &["1s for 1s: kill n1"]).stdout, &["only the heal"]);
+    project.expect(0, &run, &["1s for 4s: kill all", "--waive=limits"]);
     let met = project.expect(0, &run, &["1s for 4s: kill n3"]);
     assert_has(&met.stdout, &["limit failover under 2s"]);
     let held = project.expect(0, &run, &["1s for 4s: hold n3 to n2"]);

@@ -166,7 +166,7 @@ fn probe(world: &str, origin: Origin) {
         let line = format!(
             "--adapter adapter.toml --workload unique-ids --nodes 2 --keys 1 --rate 20 \
              --seed 1 --faults none --time-limit 2s --world {world} --ending {ending} \
-             --first-start unsynced"
+             --first-start unsynced --waive control"
         );
         let mut command = dir.command(&Vec::from_iter(line.split_whitespace()));
         command.env("BREAKWATER_IMAGE_CACHE", dir.path().join("cache")).env("TMPDIR", dir.path());

@@ -61,8 +61,7 @@ services = ["proxy"]
 run = ["sh", "-c", "tee -a {{ options.folder }}/requests | sh {{ here }}/client.sh"]
 "#;
 
-const SHORT: &str =
-    "--adapter adapter.toml --workload unique-ids --keys 1 --concurrency 2 --rate 20 --seed 1";
+const SHORT: &str = "--adapter adapter.toml --workload unique-ids --keys 1 --concurrency 2 --rate 20 --seed 1 --waive control";
 
 fn described(change: impl Fn(&str) -> String) -> TestFolder {
     let dir = TestFolder::new();

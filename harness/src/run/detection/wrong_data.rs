@@ -233,12 +233,17 @@ fn old_reads(
     let has_gone_back = behind.iter().any(went_back);
     let (back, stale): (Vec<BehindRead<'_>>, Vec<_>) =
         late.iter().partition(|it| went_back(it) || has_gone_back && is_across_restart(it));
+    // A node that is proved to lag also misses writes that are overwritten before any read shows them.
+    // Such reads are what its stale reads predict, so they are no further anomaly.
+    let lagging =
+        BTreeSet::from_iter(late.iter().map(|it| (it.read.node(), is_across_restart(it))));
+    let open = open.iter().find(|it| !lagging.contains(&(it.read.node(), is_across_restart(it))));
     let arrived = "A later read shows the missing data, so it was not lost.";
     let unknown = "No later read shows that A has arrived, but A may have been overwritten first.";
     let kinds = [
         (WENT_BACK, back.first(), "the restart of its node", arrived),
         (STALE_READ, stale.first(), "the read began", arrived),
-        (POSSIBLE_LOSS, open.first(), "the read began", unknown),
+        (POSSIBLE_LOSS, open, "the read began", unknown),
     ];
     let of_kind = |(anomaly, behind, moment, conclusion): (_, Option<&BehindRead<'_>>, _, &str)| {
         let summary = format!("a read missed a write that had taken effect before {moment}");

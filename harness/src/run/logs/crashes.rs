@@ -7,6 +7,7 @@ use std::path::Path;
 
 use logs::entries::{CAUSE, Entries, Entry};
 use logs::fatal_lines::{ABORTED, Alarm, is_rust_panic};
+use logs::wrapped::Unwrapper;
 use nix::sys::signal::Signal;
 use platform::NodeId;
 use report::files;
@@ -45,7 +46,8 @@ fn entries<'a>(
     rules: &'a LogRules,
 ) -> impl Iterator<Item = Entry> + 'a {
     let (mut reader, mut process) = (Entries::default(), 0);
-    let lines = lines.map(Some).chain([None]);
+    let mut unwrapper = Unwrapper::default();
+    let lines = lines.flat_map(move |line| unwrapper.lines(line)).map(Some).chain([None]);
     let ended = lines.flat_map(move |line| {
         let Some(line) = line else { return [reader.finish(), None] };
         let previous = process;
@@ -210,6 +212,7 @@ fn signal_of(status: i32) -> Option<Signal> {
 /// Reads a growing log, and looks for crashes that no later event can excuse.
 #[derive(Default)]
 pub(in crate::run) struct CrashScanner {
+    unwrapper: Unwrapper,
     reader: Entries,
     /// The offset of the last line that was read.
     last_line: Option<u64>,
@@ -231,7 +234,8 @@ impl CrashScanner {
         };
         let known = self.last_line;
         let lines = log_lines::since(log, known.unwrap_or_default());
-        for line in lines.filter(|line| Some(line.offset) > known) {
+        let lines = lines.filter(|line| Some(line.offset) > known);
+        for line in lines.flat_map(|line| self.unwrapper.lines(line)) {
             self.last_line = Some(line.offset);
             if read(&mut self.reader, line, rules).is_some_and(|entry| is_crash(&entry)) {
                 return true;

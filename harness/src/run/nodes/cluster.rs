@@ -128,6 +128,8 @@ pub struct Cluster {
     pub(in crate::run) had_triggered_fault: AtomicBool,
     /// Whether it repeats a sealed run of an earlier release, and so makes no further system calls.
     is_of_earlier_release: bool,
+    /// Whether one node may hold the only copy of some data, so that its restart is like an outage of all.
+    pub(in crate::run) may_have_single_copies: bool,
     /// Whether a node was restarted while all were down, until the load hears of it.
     had_outage: AtomicBool,
     /// The times at which the harness did an operator's part of a heal.
@@ -182,6 +184,7 @@ impl Cluster {
             is_elsewhere: AtomicBool::new(false),
             had_triggered_fault: AtomicBool::new(false),
             is_of_earlier_release: false,
+            may_have_single_copies: false,
             had_outage: AtomicBool::new(false),
             interventions: Mutex::default(),
             expected_errors: Mutex::default(),
@@ -502,7 +505,8 @@ impl Cluster {
         let is_down = |node: &NodeId| {
             matches!(self.platform.process().state(*node), ProcessState::Gone { .. })
         };
-        if !self.is_of_earlier_release && self.nodes.iter().all(is_down) {
+        let may_have_lost_all = self.may_have_single_copies || self.nodes.iter().all(is_down);
+        if !self.is_of_earlier_release && may_have_lost_all {
             self.had_outage.store(true, Ordering::Relaxed);
         }
         self.killed().insert(node);

@@ -32,17 +32,22 @@ struct Sighting {
     members: String,
 }
 
-/// Compares the lists after the last operation. Returns a check only for a difference.
-pub(super) async fn difference(
+/// Compares the lists after the last operation. Returns an invalid check for a difference, and a valid one
+/// if the nodes have several groups and agree on them: the states of such nodes cannot be compared.
+pub(super) async fn compare(
     system: &dyn System,
     nodes: &BTreeMap<NodeId, SocketAddr>,
 ) -> Option<Check> {
     let mut seen = SeenMembers::default();
     for _ in 0..ATTEMPTS {
         let lists = read(system, nodes, TIMEOUT).await;
-        let difference = seen.add(&lists);
-        if difference.is_some() || are_level(&lists) {
-            return difference;
+        if let Some(difference) = seen.add(&lists) {
+            return Some(difference);
+        }
+        if are_level(&lists) {
+            let (nodes, groups) = (lists.len(), seen.0.len());
+            let summary = format!("{nodes} nodes agree on the members of {groups} groups");
+            return (nodes > 1 && groups > 1).then(|| Check::new(NAME, Verdict::Valid, summary));
         }
         tokio::time::sleep(PAUSE).await;
     }

@@ -26,8 +26,8 @@ pub(in crate::run) type States = Vec<(NodeId, ReplicaState)>;
 
 /// Compares the states of the nodes.
 pub(crate) async fn check(system: &dyn System, nodes: &BTreeMap<NodeId, SocketAddr>) -> Check {
-    if let Some(difference) = super::member_lists::difference(system, nodes).await {
-        return difference;
+    if let Some(of_members) = super::member_lists::compare(system, nodes).await {
+        return of_members;
     }
     let began = Instant::now();
     let mut states = read(system, nodes).await;

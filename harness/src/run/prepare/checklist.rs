@@ -28,7 +28,7 @@ pub(crate) fn parse_waiver(name: &str) -> Result<String, &'static str> {
         None => OF_RUN.contains(&name) || OF_COMMANDS.contains(&name) || fault_kind(name).is_ok(),
     };
     is_known.then(|| name.to_owned()).ok_or(
-        "expected a check such as cluster, a fault, limits, budget, sometimes, sealed-runs, \
+        "expected a fault, a check such as cluster, limits, budget, sometimes, sealed-runs, \
          real-runs, case:NAME, control:WORKLOAD or command:NAME",
     )
 }

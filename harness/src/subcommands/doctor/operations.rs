@@ -9,6 +9,7 @@ use report::operations::pair;
 use report::terminal::{self, Colour};
 use report::words;
 use workloads::checker::{Check, Verdict};
+use workloads::generator::Invocation;
 use workloads::history::{Event, EventKind};
 
 use super::checklist::{Checklist, Failure, Halted, TAIL_LINES};
@@ -49,11 +50,31 @@ pub(super) fn check_workload(trial: &Trial, tried: &Tried) -> Result<String, Fai
         Some(check) if check.verdict == Verdict::Invalid || missing.is_empty() => {
             Err(explain(check, &tried.events))
         }
+        _ if missing.is_empty() && ignores_condition(trial, &tried.events) => Err(Failure::new(
+            "a `cas` succeeded although it expected a value that was never written",
+        )
+        .hint("the client must pass the expected value on, and answer `fail` if it differs")),
         _ if missing.is_empty() => Ok(format!("a valid history of {}", words::list(&succeeded))),
         _ => Err(trial.with_log(Failure::new(missing.join("\n")), trial.leader()).hint(format!(
             "the errors are those that the client gave. If the system has answered: {SHAPE_HINT}"
         ))),
     }
+}
+
+/// Sends a `cas` that must fail. In a short run, every `cas` may rightly succeed.
+fn ignores_condition(trial: &Trial, events: &[Event]) -> bool {
+    const UNUSED: i64 = 1_000_000;
+    let last = events.iter().rfind(|event| event.f == "cas" && event.kind == EventKind::Ok);
+    let Some(last) = last.filter(|_| trial.options.first().workload.name == "register") else {
+        return false;
+    };
+    let cas = Invocation { f: "cas", key: last.key.clone(), value: [UNUSED, UNUSED + 1].into() };
+    let limit = trial.options.limits().total;
+    let mut client = trial.client(trial.leader());
+    let send = async {
+        client.open().await.is_ok() && client.invoke(&cas, limit).await.kind == EventKind::Ok
+    };
+    trial.block_on(async { tokio::time::timeout(limit * 2, send).await }).unwrap_or(false)
 }
 
 fn explain(check: &Check, events: &[Event]) -> Failure {

@@ -145,9 +145,11 @@ impl Limit {
             }
             Rule::Failover { under, .. } => {
                 let mut outages = self.outages(measurement, |fault| fault.failover);
-                outages.retain(|it| {
-                    !(self.is_general && it.ended_by_heal && it.outage.at_least < *under)
-                });
+                // The limit of a system is meant for runs with short faults too.
+                let is_short = |it: &PlacedOutage| it.ended_by_heal && it.outage.at_least < *under;
+                if self.is_general && !outages.iter().all(is_short) {
+                    outages.retain(|it| !is_short(it));
+                }
                 // Without a majority a failover can only begin with the heal, and meets no limit.
                 let after_heals = self.outages(measurement, |fault| fault.write_outage_after_heal);
                 outages.extend(

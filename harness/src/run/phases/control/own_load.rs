@@ -124,7 +124,6 @@ pub(in crate::run::phases) async fn rehearse(
     let position = options.seed.wrapping_sub(1) as usize % sequences.len().max(1);
     // After the load, each command runs alone and has a time limit.
     subject.system.end_load();
-    sleep(PAUSE).await;
     let at_start = assertions(&subject)?;
     let mut executions = Vec::new();
     for command in sequences.into_iter().nth(position).unwrap_or_default() {
@@ -132,6 +131,7 @@ pub(in crate::run::phases) async fn rehearse(
         let began = Instant::now();
         let mut repetitions = 0;
         let execution = loop {
+            sleep(PAUSE).await;
             let mut execution = execute(&mut subject, &command).await?;
             // These come without any command.
             for assertion in at_start.iter().filter(|assertion| assertion.times_true() > 0) {
@@ -255,6 +255,7 @@ async fn notice(
 /// Watches services that have no drivers, and so make their own load. A container whose connections are
 /// all refused sends no load, and the containers that are spared by faults must send some.
 async fn observe_services(subject: &Subject<'_>) -> Observed {
+    sleep(PAUSE).await;
     let cluster = subject.cluster;
     let running = cluster.nodes().iter().copied().filter(|node| !cluster.has_finished(*node));
     let mut before = BTreeMap::new();
