@@ -9,7 +9,7 @@ use workloads::checker::{Check, CounterexampleOperation, Verdict};
 use workloads::history::Event;
 
 use crate::assertions::Assertions;
-use crate::checklist::{self, ASSERTIONS, BASELINE, CONTROL, CONTROL_FILE, CRASH};
+use crate::checklist::{ASSERTIONS, BASELINE, CONTROL, CONTROL_FILE, CRASH};
 use crate::effects::RunEffects;
 use crate::exit_code::{Exit, Tally};
 use crate::figures::{Figures, Measurement, Recording, Scope};
@@ -157,12 +157,10 @@ pub fn judge<'a>(
 }
 
 /// Whether `check` decides the verdict of a negative control. Such a run is too short to pass other checks
-/// than those of its list. Once it `is_broken`, wrong results and failed assertions are expected.
+/// than those of its list. Once it `is_broken`, failed assertions are expected.
 fn counts_in_control(run: &RunInfo, check: &Check, is_broken: bool) -> bool {
-    let is_never_expected = [checklist::AGREEMENT, checklist::PROGRESS, checklist::TERMS]
-        .contains(&checklist::kind(&check.name));
     run.checklist.has(&check.name)
-        || check.verdict == Verdict::Invalid && (!is_broken || is_never_expected)
+        || check.verdict == Verdict::Invalid && !(is_broken && check.name == ASSERTIONS)
 }
 
 fn code(verdict: Verdict, recovery: RecoveryOutcome, facts: &RunFacts) -> i32 {
@@ -537,7 +535,7 @@ mod tests {
         let results = steady(&run, &facts, &installed());
         assert_eq!((results.verdict, results.exit()), (Verdict::Unknown, Exit::Unknown));
         let words = "the run was stopped early, after 10 s";
-        assert_eq!(named(&results, checklist::COMPLETE).summary, words);
+        assert_eq!(named(&results, crate::checklist::COMPLETE).summary, words);
         assert!(crate::junit::render(&run, &facts, &results, &[]).unwrap().contains(words));
         let checks = vec![fixtures::invalid_check()];
         let invalid = analyze(&run, &facts, &fixtures::steady(), &installed(), checks);

@@ -63,7 +63,8 @@ class Node(socketserver.ThreadingTCPServer):
         with LOCK:
             self.requests.append(time.monotonic())
             is_busy = self.requests[-1] - self.requests[-300:][0] < 1 and len(self.requests) > 300
-            if is_busy and "crashes-under-load" in TRAITS:
+            is_due = len(self.requests) == 10 and "crashes" in TRAITS
+            if is_due or is_busy and "crashes-under-load" in TRAITS:
                 os.kill(os.getpid(), signal.SIGSEGV)
             if function == "read":
                 return {"type": "ok", "value": self.registers.get(key)}

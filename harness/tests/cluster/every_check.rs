@@ -51,7 +51,7 @@ const BROKEN: Situation = Nodes(
     "forgets two-leaders digests-differ",
     "--rate 30 --step '1s for 300ms: kill n1' --limit 'p50 under 1ns' --waive control",
 );
-const CRASHES: Situation = Nodes("crashes-under-load", "--nodes 1 --rate 500");
+const CRASHES: Situation = Nodes("crashes", "--nodes 1 --rate 30");
 /// Nothing succeeds, and the fault's event never comes.
 const REFUSES: Situation = Nodes(
     "refuses",
@@ -76,12 +76,7 @@ fn table() -> Vec<Row> {
         row("durability", Some(BROKEN), REFUSES, HEALTHY),
         row("exercised", None, REFUSES, HEALTHY),
         row("final-reads", None, REFUSES, HEALTHY),
-        row(
-            "complete",
-            None,
-            Nodes("crashes-under-load", "--nodes 1 --rate 500 --stop-at-crash"),
-            HEALTHY,
-        ),
+        row("complete", None, Nodes("crashes", "--nodes 1 --rate 30 --stop-at-crash"), HEALTHY),
         row("faults", None, REFUSES, HEALTHY),
         row("exercised-under-fault", None, REFUSES, HEALTHY),
         row("events", None, SILENT, HEALTHY),

@@ -20,7 +20,7 @@ const CASES: &[Case] = &[
         &[CLOCKS, "--fsync=off"],
         0,
         &[
-            "Valid    linearizable, set-full, exercised, durability, faults, exercised-under-fault, crash",
+            "Valid    linearizable, set-full, exercised, durability, final-reads, terms",
             "faults      1 clock-jump fault on 3 nodes",
             "(3 lines read); not counted as violations: 3 logged errors",
             "succeeded, on n1, n2 and n3",

@@ -115,7 +115,10 @@ fn a_run_needs_an_accepted_connection() {
     let db = format!("(while sleep 1; do {tick} >>$ANTITHESIS_OUTPUT_DIR/sdk.jsonl; done) & {WEB}");
     for (code, get, text) in [(2, &*refused, "never arrived: load tried"), (0, GET, "arrives")] {
         let load = service(&format!("while sleep 1; do {get}; done"), json!({}));
-        project.describe(json!({"db": service(&db, json!({})), "load": load}), "");
+        project.describe(
+            json!({"db": service(&db, json!({})), "load": load}),
+            "tests.reports-setup = false",
+        );
         run(code, "", text);
     }
 }

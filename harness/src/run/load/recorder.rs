@@ -56,6 +56,12 @@ impl HistoryRecorder {
         &self.events
     }
 
+    /// Writes the further events into a new file.
+    pub(crate) fn continue_in(&mut self, path: &Path) -> io::Result<()> {
+        self.recorder = Recorder::create(path)?;
+        Ok(())
+    }
+
     /// Returns the history, to be judged.
     pub fn into_events(self) -> Vec<Event> {
         self.events

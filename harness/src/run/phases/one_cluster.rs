@@ -342,6 +342,11 @@ impl Probe<'_> {
         patience: Option<Duration>,
     ) -> Result<(), String> {
         self.run_only(nodes)?;
+        // A node that answers alone needs no majority, even if its restart has lost the data.
+        let serves = |probe: &Self, answers: &Answers| match patience {
+            Some(_) => has_answered(answers),
+            None => probe.has_data(answers),
+        };
         let began = Instant::now();
         let mut answered = None;
         loop {
@@ -353,7 +358,7 @@ impl Probe<'_> {
                 let mut all = self.read_all().await;
                 for (&node, _) in statuses.iter().filter(|(_, status)| status.leads) {
                     match all.remove(&node) {
-                        Some(answers) if !self.has_data(&answers) => {
+                        Some(answers) if !serves(self, &answers) => {
                             seen = describe((&node, &answers));
                         }
                         _ => {

@@ -323,7 +323,10 @@ pub(crate) async fn record(
     crash_watch.note_heal();
     crash_watch.unless_crashed(recover).await;
     let mut node_checks = Vec::new();
-    let is_cut_short = crash_watch.crashed.is_some() || spec.control.is_some();
+    // Final reads could drain what a negative control must lose. It makes them only to explain a violation.
+    let is_cut_short = crash_watch.crashed.is_some()
+        || spec.control.is_some()
+            && (is_rehearsal || !control::has_violation(options, &dispatcher));
     if let Some(node) = crash_watch.crashed {
         recovery = recovery::Recovery::new(options);
         facts.final_heal = None;
@@ -424,15 +427,6 @@ pub(crate) async fn record(
         let timeline = Timeline { folder: &run_folder.path(), began, faults: &dispatched.faults };
         node_checks.extend(cluster.check_agreement(&timeline));
     }
-    if spec.control.is_some() && facts.recovery.is_some() && !stop.requested() {
-        let (system, dispatcher, stop) = (system.as_ref(), &mut dispatcher, stop.clone());
-        let subject = control::Subject { options, system, cluster, dispatcher, folder, stop };
-        node_checks.push(match rehearsal.transpose() {
-            Ok(rehearsal) => control::run(subject, rehearsal).await,
-            Err(reason) => control::Observed::NotMade { reason }.check(),
-        });
-        facts.end = began.elapsed().as_nanos() as u64;
-    }
     let mut load = load_record(&dispatcher, options, cluster, &sequence, began);
     load.starved = starved;
     // The history may show that any recovery was late, and a busy machine may have caused that too.
@@ -446,7 +440,17 @@ pub(crate) async fn record(
         facts.harness_failures.push(output::chain(&error));
     }
     facts.shed_starts = load.dropped.iter().map(|backlog| backlog.count).sum();
-    let (events, _) = dispatcher.finish();
+    let ordinary_events = dispatcher.events().len();
+    if spec.control.is_some() && facts.recovery.is_some() && !stop.requested() {
+        let (system, dispatcher, stop) = (system.as_ref(), &mut dispatcher, stop.clone());
+        let subject = control::Subject { options, system, cluster, dispatcher, folder, stop };
+        node_checks.push(match rehearsal.transpose() {
+            Ok(rehearsal) => control::run(subject, rehearsal).await,
+            Err(reason) => control::Observed::NotMade { reason }.check(),
+        });
+    }
+    let (mut events, _) = dispatcher.finish();
+    events.truncate(ordinary_events);
     // Ctrl-C ends the client programs too.
     if checklist.has(CLIENTS) && !facts.interrupted {
         node_checks.push(client_programs::check(&events, &dispatched.faults, facts.end));

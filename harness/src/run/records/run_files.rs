@@ -27,10 +27,11 @@ pub(crate) enum RunFile {
     Internal,
 }
 
-const PRINTED: [&str; 27] = [
+const PRINTED: [&str; 28] = [
     "clients.log",
     commands::FILE,
     report::checklist::CONTROL_FILE,
+    "control-history.jsonl",
     "costs.json",
     "facts.json",
     "failures.json",

@@ -286,6 +286,11 @@ impl Dispatcher {
         }
     }
 
+    /// Writes the further events into the file `path`. They stay part of [`Dispatcher::events`].
+    pub(crate) fn continue_history_in(&mut self, path: &std::path::Path) -> io::Result<()> {
+        self.history.continue_in(path)
+    }
+
     /// The history so far.
     pub(crate) fn events(&self) -> &[Event] {
         self.history.events()

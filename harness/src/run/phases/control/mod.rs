@@ -1,8 +1,9 @@
 //! The last phase of a negative control. The run is an ordinary one without faults, until this phase breaks
 //! its cluster on purpose and expects the test to notice.
 //!
-//! Only a run without a violation is broken. So every violation before this phase counts as in any other
-//! run, and those after it are the expected verdict. A crash counts at any time.
+//! The events of this phase go into a file of their own, so the run's history is checked like any other. The
+//! expected verdict is that of both together. Assertions may rightly fail in this phase, so a run that has
+//! violated one is not broken. A crash counts at any time.
 
 mod own_load;
 mod stray_files;
@@ -13,6 +14,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use platform::output;
+use report::assertions::Assertions;
 use report::checklist::{self, CONTROL, CONTROL_FILE};
 use report::files;
 use serde::{Deserialize, Serialize};
@@ -20,10 +22,14 @@ use systems::System;
 use workloads::checker::{Check, Verdict};
 
 pub(super) use self::own_load::{Rehearsal, rehearse};
+pub(super) use self::workload::has_violation;
 use crate::run::load::runner::Dispatcher;
 use crate::run::nodes::cluster::Cluster;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::process::stop::Stop;
+
+/// The file with the events of this phase.
+const HISTORY: &str = "control-history.jsonl";
 
 /// Whether a test noticed that a negative control broke its system.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -113,17 +119,17 @@ pub(super) struct Subject<'a> {
 
 /// Breaks the cluster, and returns the check `control`. `rehearsal` is that of a system with its own load.
 pub(super) async fn run(mut subject: Subject<'_>, rehearsal: Option<Rehearsal>) -> Check {
-    let has_failed = match &rehearsal {
-        Some(rehearsal) => rehearsal.has_failed,
-        None => workload::has_violation(&subject),
-    };
+    let has_failed = subject.system.flush_assertions().is_err()
+        || Assertions::read(subject.folder).iter().any(|it| it.is_violated())
+        || rehearsal.as_ref().is_some_and(|it| it.has_failed);
     if has_failed || subject.cluster.has_crashed_node() {
         let reason = "the run failed before its cluster was broken".to_owned();
         return Observed::NotMade { reason }.check();
     }
     let file = subject.folder.join(CONTROL_FILE);
     let observed = async {
-        // If the run is killed from here on, this file keeps its history from counting as a failure.
+        subject.dispatcher.continue_history_in(&subject.folder.join(HISTORY)).map_err(text)?;
+        // If the run is killed from here on, this file keeps its assertions from counting as failures.
         let cut_off = Observed::NotMade { reason: "the run was cut off".to_owned() };
         files::write_json(&file, &cut_off).map_err(text)?;
         match rehearsal {

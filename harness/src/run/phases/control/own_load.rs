@@ -51,7 +51,7 @@ struct Execution {
 /// The executions of the commands while the servers are up.
 pub(in crate::run::phases) struct Rehearsal {
     executions: Vec<(PlacedCommand, Execution)>,
-    /// Whether a command failed, or an assertion was violated.
+    /// Whether a command failed.
     pub(super) has_failed: bool,
 }
 
@@ -153,8 +153,7 @@ pub(in crate::run::phases) async fn rehearse(
             break;
         }
     }
-    let has_failed = executions.iter().any(|(_, it)| it.has_failed)
-        || assertions(&subject)?.iter().any(|it| it.is_violated());
+    let has_failed = executions.iter().any(|(_, it)| it.has_failed);
     Ok(Rehearsal { executions, has_failed })
 }
 

@@ -24,10 +24,12 @@ use workloads::workload::Interface;
 use super::stray_files::ChangedFiles;
 use super::{Observed, Subject, text};
 use crate::run::judging;
+use crate::run::load::runner::Dispatcher;
 use crate::run::nodes::cluster::ClusterControl;
 use crate::run::phases::convergence::{self, Replicas};
 use crate::run::phases::final_reads;
 use crate::run::phases::proof_of_service::ProofOfService;
+use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::spec::Breakage;
 
 /// Time in which the new cluster may show that it has the data after all.
@@ -49,8 +51,12 @@ const MODEL_HINT: &str = "the workload needs an operation that reads, with `fina
 
 /// The checks of the history so far, without the events at the positions `left_out`. `restart` is the time
 /// since which the cluster serves again.
-fn checks(subject: &Subject<'_>, left_out: Range<usize>, restart: Option<u64>) -> Vec<Check> {
-    let Subject { options, dispatcher, .. } = subject;
+fn checks(
+    options: &ResolvedRun,
+    dispatcher: &Dispatcher,
+    left_out: Range<usize>,
+    restart: Option<u64>,
+) -> Vec<Check> {
     let mut events = dispatcher.events().to_vec();
     events.drain(left_out);
     (0..).zip(&mut events).for_each(|(index, event)| event.index = index);
@@ -67,8 +73,11 @@ fn checks(subject: &Subject<'_>, left_out: Range<usize>, restart: Option<u64>) -
 }
 
 /// Whether the history is invalid before anything was broken.
-pub(super) fn has_violation(subject: &Subject<'_>) -> bool {
-    checks(subject, 0..0, None).iter().any(|check| check.verdict == Verdict::Invalid)
+pub(in crate::run::phases) fn has_violation(
+    options: &ResolvedRun,
+    dispatcher: &Dispatcher,
+) -> bool {
+    checks(options, dispatcher, 0..0, None).iter().any(|check| check.verdict == Verdict::Invalid)
 }
 
 /// The error is the reason why nothing could be broken.
@@ -181,7 +190,7 @@ async fn notice_loss(
         final_reads::read(dispatcher, &options.parts, nodes, Some(limit)).await.map_err(text)?;
         let replicas = async || Replicas::MayLag;
         convergence::wait(dispatcher, &brief, first_final, replicas).await.map_err(text)?;
-        let mut checks = checks(subject, outage.clone(), restart);
+        let mut checks = checks(options, subject.dispatcher, outage.clone(), restart);
         // If every write is there in the end, a stale read of a restarted node shows no loss.
         if checks.iter().any(|it| it.name == DURABILITY && it.verdict == Verdict::Valid) {
             break;
