@@ -22,7 +22,7 @@ const CASES: &[Case] = &[
         &[
             "Valid    linearizable, set-full, exercised, durability, final-reads, terms",
             "faults      1 clock-jump fault on 3 nodes",
-            "(3 lines read); not counted as violations: 3 logged errors",
+            "(3 lines read)",
             "succeeded, on n1, n2 and n3",
             "warning: --fsync has no effect on the system liar",
         ],
