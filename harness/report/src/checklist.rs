@@ -124,7 +124,11 @@ impl Checklist {
     /// and those that were waived. A violation counts even if its check is waived or not listed.
     pub(crate) fn settle(&self, mut made: Vec<Check>) -> (Vec<Check>, Vec<Check>) {
         made.extend(self.earlier.iter().cloned());
-        for name in &self.required {
+        // A checker may name its check after its anomaly, such as `long-fork`, and not after the property.
+        // The properties of a history are checked together, so one such check stands for all.
+        let is_of_history = |name: &str| !OF_RUN.contains(&kind(name));
+        let has_history = made.iter().any(|check| is_of_history(&check.name));
+        for name in self.required.iter().filter(|name| !(has_history && is_of_history(name))) {
             if made.iter().all(|check| check.name != *name) {
                 let reason = "the run did not get as far as this check";
                 let is_waived = self.waiver_of(name).is_some();
@@ -158,6 +162,15 @@ mod tests {
         let made = made.map(|verdict| Check::new(name, verdict, String::new()));
         let (checks, waived) = list.settle(Vec::from_iter(made));
         (checks.iter().map(|check| check.verdict).collect(), waived.len())
+    }
+
+    #[test]
+    fn a_checker_may_give_its_check_another_name_than_the_property() {
+        let required = vec!["parallel-snapshot-isolation".to_owned()];
+        let list = Checklist { required, ..Checklist::default() };
+        let verdicts = |made| Vec::from_iter(list.settle(made).0.iter().map(|it| it.verdict));
+        assert_eq!(verdicts(vec![Check::new("long-fork", Valid, String::new())]), [Valid]);
+        assert_eq!(verdicts(Vec::new()), [Unknown]);
     }
 
     #[test]
