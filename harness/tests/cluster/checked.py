@@ -54,7 +54,7 @@ class Node(socketserver.ThreadingTCPServer):
         if function is None:
             term = 0 if "silent" in TRAITS else 1
             return {"type": "ok", "leads": self.leads(), "term": term}
-        if self.number == 3 and "never-joins" in TRAITS or "refuses" in TRAITS:
+        if (self.number == 3 and "never-joins" in TRAITS) or "refuses" in TRAITS:
             return {"type": "fail", "error": "not the leader"}
         if self.number > 1:
             return ask(self.peers[0], request)
@@ -64,7 +64,7 @@ class Node(socketserver.ThreadingTCPServer):
             self.requests.append(time.monotonic())
             is_busy = self.requests[-1] - self.requests[-300:][0] < 1 and len(self.requests) > 300
             is_due = len(self.requests) == 10 and "crashes" in TRAITS
-            if is_due or is_busy and "crashes-under-load" in TRAITS:
+            if is_due or (is_busy and "crashes-under-load" in TRAITS):
                 os.kill(os.getpid(), signal.SIGSEGV)
             if function == "read":
                 return {"type": "ok", "value": self.registers.get(key)}
@@ -95,9 +95,9 @@ def relay():
 
 
 if len(sys.argv) > 1:
-    if "crashes-when-new" in TRAITS and os.path.exists(f"{sys.argv[2]}/../started"):
-        if not os.listdir(sys.argv[2]):
-            os.kill(os.getpid(), signal.SIGSEGV)
+    is_new_again = os.path.exists(f"{sys.argv[2]}/../started") and not os.listdir(sys.argv[2])
+    if "crashes-when-new" in TRAITS and is_new_again:
+        os.kill(os.getpid(), signal.SIGSEGV)
     pathlib.Path(sys.argv[2], "../started").touch()
     Node(*sys.argv[1:]).serve_forever()
 else:
