@@ -4,7 +4,6 @@
 
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
-use server::bug::Bugs;
 use server::command::LogCommand;
 use server::replica::CommittedEntry;
 use server::state_machine::{MemoryStateStore, StateMachine, StateMachineConfig};
@@ -22,7 +21,7 @@ fn entries(mut rest: &[u8]) -> Vec<Bytes> {
 }
 
 fuzz_target!(|bytes: &[u8]| {
-    let config = StateMachineConfig { sessions_max: 3, bugs: Bugs::NONE };
+    let config = StateMachineConfig { sessions_max: 3 };
     let machine = StateMachine::new(MemoryStateStore::default(), config);
     let Ok(mut machine) = machine else { panic!("an empty state can be opened") };
     machine.report_events();

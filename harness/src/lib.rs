@@ -37,10 +37,8 @@
 
 mod acceptance;
 mod bundled;
-#[doc(hidden)]
 pub mod cli;
 mod comparison;
-mod compat;
 mod crash_points;
 #[cfg(all(test, feature = "store"))]
 mod documents;
@@ -49,7 +47,6 @@ mod executor;
 mod explain;
 mod failure;
 mod grouping;
-#[doc(hidden)]
 pub mod host;
 #[cfg(test)]
 mod layers;
@@ -58,7 +55,6 @@ mod outcome;
 #[cfg(feature = "store")]
 mod planted;
 mod render;
-#[doc(hidden)]
 pub mod run;
 pub mod scenario;
 mod scheduling;
@@ -67,21 +63,13 @@ mod schemas;
 mod search;
 mod subcommands;
 mod suites;
-#[doc(hidden)]
 pub mod usage;
 mod user_file;
 
 pub use ::record::NodeId;
-#[cfg(feature = "simulation")]
-#[doc(hidden)]
-pub use ::simulation::{self, model_check, worlds};
 pub use {::report, systems, workloads};
 
 pub use self::cli::main;
-#[doc(hidden)]
-pub use self::compat::commands::findings;
-#[doc(hidden)]
-pub use self::compat::root::*;
 pub use self::explain::shrink::{ShrinkSpec, Shrunk};
 pub use self::explain::why::{Explained, WhySpec};
 pub use self::library::{NoVerdict, Registry, main_with};

@@ -236,7 +236,7 @@ fn check(
     command
         .args(["check", "--json", "--model", model, "--property", property])
         .args(family.initial.map(|initial| format!("--initial={initial}")))
-        .arg(format!("--time-budget={}", budgets[0]))
+        .arg(format!("--budget={}", budgets[0]))
         .arg(format!("--memory-budget={}", budgets[1]))
         .arg(path)
         .stdin(Stdio::null());

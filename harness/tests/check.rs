@@ -501,7 +501,7 @@ fn budgets_are_kept() {
         "register",
         "--initial",
         "0",
-        "--time-budget",
+        "--budget",
         "1s",
         "--json",
     ];
@@ -519,7 +519,7 @@ fn ctrl_c_gives_what_is_known() {
     let dir = TestFolder::new();
     // This stdin never delivers anything, so the check would wait for ever.
     let mut child = dir
-        .command(&["check", "-", "--model", "register", "--time-budget", "10m"])
+        .command(&["check", "-", "--model", "register", "--budget", "10m"])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())

@@ -15,7 +15,6 @@ use anyhow::{Context, bail, ensure};
 use proto::admin::AddMember;
 use proto::admin::change_members_request::Change;
 use proto::client::{Client, ClientOptions};
-use server::bug::Bugs;
 use server::config::StorageKind;
 use server::types::GroupId;
 use server::{Server, Settings};
@@ -77,7 +76,7 @@ async fn start(servers: &mut Servers, node: u64) -> anyhow::Result<()> {
         storage: StorageKind::Memory,
         ..Settings::default()
     };
-    let config = settings.resolve(Bugs::NONE).context("resolve the settings")?;
+    let config = settings.resolve().context("resolve the settings")?;
     let server = Server::start_on(config, listener).await.context("start a node")?;
     println!("node {node} listens on {}", server.address());
     servers.insert(node, server);

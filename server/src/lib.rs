@@ -14,7 +14,6 @@
 pub mod api;
 mod backup;
 pub mod bootstrap;
-pub mod bug;
 pub mod cli;
 mod cluster_id;
 pub mod command;
@@ -31,7 +30,6 @@ pub mod log_store;
 mod medium;
 pub mod membership;
 pub mod metrics;
-mod old_names;
 mod open;
 mod open_files;
 mod raft_log_bridge;
@@ -57,10 +55,6 @@ pub use exit::exit;
 pub use listeners::Listeners;
 pub use server::Server;
 pub use space::SpaceLimits;
-
-// The old name of the module, for programs written against earlier versions.
-#[doc(hidden)]
-pub use bootstrap as founders;
 
 #[cfg(test)]
 mod hostile_bytes_tests;

@@ -9,7 +9,6 @@ use tokio::task::JoinHandle;
 
 use crate::api::{Api, ApiConfig, Readiness};
 use crate::bootstrap::{Founders, Standing};
-use crate::bug::Bugs;
 use crate::config::{Mode, ServerConfig};
 use crate::data_dir::DataDir;
 use crate::driver::{EXIT_STORAGE, Node, NodeHandle};
@@ -313,6 +312,5 @@ fn api_config(
         tick: config.tick,
         metrics: Arc::clone(metrics),
         test_hooks: config.test_hooks,
-        bugs: Bugs::NONE,
     }
 }

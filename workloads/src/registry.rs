@@ -50,13 +50,11 @@ pub fn extend(workloads: Vec<Workload>, checkers: Vec<CheckerInfo>) {
 static DECLARED: OnceLock<BTreeMap<&'static str, Effects>> = OnceLock::new();
 
 /// Declares the effects of added workloads, by their names. Only the first call counts.
-#[doc(hidden)]
 pub fn declare(effects: BTreeMap<&'static str, Effects>) {
     DECLARED.get_or_init(|| effects);
 }
 
 /// The effects of a built-in or added workload.
-#[doc(hidden)]
 pub fn effects(workload: &str) -> &'static Effects {
     DECLARED.get().and_then(|declared| declared.get(workload)).unwrap_or(Effects::FAMILIAR)
 }

@@ -37,7 +37,7 @@ pub struct CheckArgs {
     #[command(flatten)]
     pub reading: ReadingArgs,
     /// Time limit for each history, including reading it
-    #[arg(long = "budget", alias = "time-budget", default_value = "60s", value_parser = duration, value_name = "TIME")]
+    #[arg(long = "budget", default_value = "60s", value_parser = duration, value_name = "TIME")]
     pub time_budget: Duration,
     /// Memory limit of this process
     #[arg(long, default_value = "2GiB", value_parser = bytes, value_name = "SIZE")]

@@ -15,7 +15,6 @@ pub mod args;
 pub mod budget;
 mod checker;
 pub mod commands;
-mod compat;
 mod drawing;
 mod faults;
 mod history;
@@ -33,6 +32,4 @@ mod table;
 mod text;
 pub mod usage;
 
-#[doc(hidden)]
-pub use compat::{check, convert, verify, watch};
 pub use table::{models, properties};

@@ -99,7 +99,12 @@ fn a_whole_second_among_fractions_hides_no_stale_read() {
     folder.write("stale.jsonl", stale_in_seconds());
     let said = folder.check("stale.jsonl --model register", 1, "began at 2.000 s");
     assert!(!said.contains("times go back"), "{said}");
-    assert_eq!(check::convert(&folder.options("stale.jsonl -o again.jsonl")).unwrap(), 0);
+    assert_eq!(
+        check::commands::convert(&folder.options("stale.jsonl -o again.jsonl"))
+            .map(|tally| tally.exit_code())
+            .unwrap(),
+        0
+    );
     assert!(folder.read("again.jsonl").starts_with(r#"{"index":0,"time":1000000000,"#));
 }
 
@@ -113,7 +118,12 @@ fn a_model_of_ones_own_judges_the_answer_false() {
         let cas = ("cas", json!([expected, 3]), json!(false));
         folder.write("cas.jsonl", history(&[("write", json!(1), json!(1)), cas]));
         folder.check("cas.jsonl --model cas.jq", code, words);
-        assert_eq!(check::convert(&folder.options("cas.jsonl -o again.jsonl")).unwrap(), 0);
+        assert_eq!(
+            check::commands::convert(&folder.options("cas.jsonl -o again.jsonl"))
+                .map(|tally| tally.exit_code())
+                .unwrap(),
+            0
+        );
         folder.check("again.jsonl --model cas.jq", code, words);
     }
 }
@@ -261,7 +271,12 @@ fn long_values_are_shortened_and_their_evidence_is_confirmed() {
         let arguments = "long.jsonl --model register --html page.html --evidence evidence.json";
         let said = folder.check(arguments, 1, "characters, checksum");
         assert!(said.len() < 5_000 && folder.read("page.html").len() < 50_000, "{said}");
-        assert_eq!(check::verify(&folder.options("evidence.json long.jsonl")).unwrap(), 0);
+        assert_eq!(
+            check::commands::verify(&folder.options("evidence.json long.jsonl"))
+                .map(|tally| tally.exit_code())
+                .unwrap(),
+            0
+        );
     }
 }
 
@@ -315,7 +330,9 @@ fn a_history_without_times_gets_none() {
     ] {
         folder.write("history.txt", text);
         for (file, to) in [("history.jsonl", "jsonl"), ("history.edn", "edn")] {
-            check::convert(&folder.options(&format!("history.txt -o {file} --to {to}"))).unwrap();
+            check::commands::convert(&folder.options(&format!("history.txt -o {file} --to {to}")))
+                .map(|tally| tally.exit_code())
+                .unwrap();
             assert!(!folder.read(file).contains("time"), "{}", folder.read(file));
         }
         for file in ["history.txt", "history.jsonl", "history.edn"] {
@@ -343,8 +360,15 @@ fn limits_are_named() {
 #[test]
 fn no_subcommand_succeeds_without_evidence() {
     let folder = Folder::new();
-    let verify = |arguments| check::verify(&folder.options::<VerifyArgs>(arguments)).unwrap();
-    let convert = |arguments| check::convert(&folder.options::<ConvertArgs>(arguments));
+    let verify = |arguments| {
+        check::commands::verify(&folder.options::<VerifyArgs>(arguments))
+            .map(|tally| tally.exit_code())
+            .unwrap()
+    };
+    let convert = |arguments| {
+        check::commands::convert(&folder.options::<ConvertArgs>(arguments))
+            .map(|tally| tally.exit_code())
+    };
     folder.write("empty.jsonl", "");
     assert_eq!(convert("empty.jsonl -o again.jsonl").unwrap(), 2);
     let error = convert("fine.jsonl -o fine.jsonl").unwrap_err().to_string();

@@ -46,7 +46,7 @@ fn codes(events: &[Event], options: &[&str]) -> (i32, i32) {
     let checked = Command::new(env!("CARGO_BIN_EXE_check")).args(&arguments).output();
     let checked = checked.expect("the program is built").status.code().expect("it exits");
     let Cli { args } = Cli::parse_from([&["watch"], &arguments[..]].concat());
-    (checked, check::watch(&args).unwrap_or(REFUSED))
+    (checked, check::commands::watch(&args).map(|tally| tally.exit_code()).unwrap_or(REFUSED))
 }
 
 fn events(text: &str) -> Vec<Event> {

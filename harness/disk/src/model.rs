@@ -13,7 +13,6 @@ pub const PAGE: u64 = 4096;
 /// The guarantees of a file system for changes that were not synced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum DiskModel {
     /// Like ext4 with its default options. Names and truncations are in one journal, which the
     /// sync of any changed file commits. Appends survive in their order, overwritten pages in any order.

@@ -21,7 +21,6 @@ const PATH_CHARACTERS_MAX: usize = 120;
 
 /// The losses of one disk in one power loss.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct LossReport {
     /// The model of the disk.
     pub model: DiskModel,
@@ -39,7 +38,6 @@ pub struct LossReport {
 
 /// The losses of one file.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct FileLoss {
     /// Its path on the disk.
     pub path: String,
@@ -55,7 +53,6 @@ pub struct FileLoss {
 
 /// Some bytes of a file.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ByteRanges {
     /// Their number.
     pub bytes: u64,

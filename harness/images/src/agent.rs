@@ -59,7 +59,6 @@ enum Question {
 
 /// The answer of the agent.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Ended {
     /// The exit code, or 128 + signal.
     pub status: i32,
@@ -83,20 +82,17 @@ impl LiveCommand {
     }
 
     /// A command that prints each address whose name the container has looked up since its start.
-    #[doc(hidden)]
     pub fn resolved_addresses() -> LiveCommand {
         LiveCommand { question: Some(Question::ResolvedAddresses), ..LiveCommand::default() }
     }
 
     /// A command that prints the number of TCP segments with data that the container has sent.
-    #[doc(hidden)]
     pub fn sent_segments() -> LiveCommand {
         LiveCommand { question: Some(Question::SentSegments), ..LiveCommand::default() }
     }
 
     /// A command that prints two numbers: the container's failed attempts to connect, and the TCP
     /// segments with data and the datagrams that it has sent. Name lookups do not count.
-    #[doc(hidden)]
     pub fn traffic() -> LiveCommand {
         LiveCommand { question: Some(Question::Traffic), ..LiveCommand::default() }
     }

@@ -80,18 +80,14 @@ pub struct Container {
     pub has_read_only_root: bool,
     /// The stdin of its program, if it has an agent; by default that of the caller.
     #[serde(default)]
-    #[doc(hidden)]
     pub stdin: Option<Stdin>,
     #[serde(default)]
-    #[doc(hidden)]
     pub ulimits: Ulimits,
     /// Those of [`Container::capabilities`] that it lacks.
     #[serde(default)]
-    #[doc(hidden)]
     pub dropped_capabilities: Vec<String>,
     /// The paths of the binds that a new tmpfs covers at each start.
     #[serde(default)]
-    #[doc(hidden)]
     pub tmpfs: BTreeMap<PathBuf, TmpfsOptions>,
 }
 
@@ -129,7 +125,6 @@ impl Container {
     }
 
     /// The names of the capabilities that root has in a container.
-    #[doc(hidden)]
     pub fn capabilities<'a>() -> impl Iterator<Item = &'a str> {
         users::KEPT.into_iter().map(|(name, _)| name)
     }

@@ -25,7 +25,6 @@ pub(crate) struct Owner {
 /// `HealthConfig` of Docker's engine API. Times are in nanoseconds, and 0 means the default.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-#[non_exhaustive]
 pub struct HealthCheck {
     /// `CMD` with a command, `CMD-SHELL` with a script, or `NONE`.
     pub test: Vec<String>,

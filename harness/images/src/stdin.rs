@@ -12,8 +12,6 @@ use serde::{Deserialize, Serialize};
 /// A stdin on which a program waits for ever.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
-#[doc(hidden)]
 pub enum Stdin {
     /// A pipe.
     Open,

@@ -24,7 +24,6 @@ const FLAGS: [(&str, MsFlags); 11] = [
 
 /// Options of tmpfs(5), such as `size=64m`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct TmpfsOptions(Vec<String>);
 
 fn flag(option: &str) -> Option<MsFlags> {

@@ -27,7 +27,6 @@ const RESOURCES: [(&str, Resource); 14] = [
 
 /// The soft and the hard limit by the name of each resource; -1 is no limit.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Ulimits(BTreeMap<String, [i64; 2]>);
 
 impl Ulimits {

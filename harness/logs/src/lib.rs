@@ -9,7 +9,6 @@ mod log_colours;
 pub mod log_level;
 pub mod log_lines;
 pub mod log_text;
-#[doc(hidden)]
 pub mod pattern;
 mod tracebacks;
 pub mod wrapped;

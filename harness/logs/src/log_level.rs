@@ -4,7 +4,6 @@ use crate::log_colours::without_colours;
 
 /// The level that a line gives itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum LogLevel {
     /// Information or less.
     Info,

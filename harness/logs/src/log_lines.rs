@@ -18,7 +18,6 @@ const BLOCK: usize = 64 << 10;
 
 /// A line of a log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Line {
     /// Position of its first byte in the file.
     pub offset: u64,
@@ -40,13 +39,11 @@ pub fn last(log: &Path, count: usize) -> impl Iterator<Item = Line> + use<> {
 }
 
 /// Like [`all`], but from the line that begins at `offset` on.
-#[doc(hidden)]
 pub fn since(log: &Path, offset: u64) -> impl Iterator<Item = Line> + use<> {
     Lines::open_at(log, |_, length| Ok(offset.min(length))).into_iter().flatten()
 }
 
 /// Like [`since`], but lines of up to 32 MiB are whole.
-#[doc(hidden)]
 pub fn long_since(log: &Path, offset: u64) -> impl Iterator<Item = Line> + use<> {
     let lines = Lines::open_at(log, |_, length| Ok(offset.min(length)));
     lines.map(|lines| Lines { kept: KEPT_OF_LONG, ..lines }).into_iter().flatten()

@@ -8,7 +8,6 @@ use crate::fault::{CLASSES, FAULTS};
 /// come first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum FaultClass {
     /// Nodes are slow or out of reach, and keep their memory.
     Outage,

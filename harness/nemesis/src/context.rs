@@ -43,7 +43,6 @@ pub trait NodeControl: Send + Sync {
     }
 
     /// Hears that a fault is about to begin.
-    #[doc(hidden)]
     fn note_fault(&self) {}
 
     /// The time that a node may take to end, if its description says so.
@@ -120,7 +119,6 @@ pub trait NodeControl: Send + Sync {
     }
 
     /// Whether a new member is added before its process starts.
-    #[doc(hidden)]
     fn adds_before_start(&self) -> bool {
         self.only_replaces_members()
     }

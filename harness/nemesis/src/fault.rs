@@ -174,12 +174,6 @@ impl FaultKind {
         self.requirements.contains(&Requirement::Commands)
     }
 
-    /// The name of [`Self::needs_adapter`] in release 734c631.
-    #[doc(hidden)]
-    pub fn needs_an_author(&self) -> bool {
-        self.needs_adapter()
-    }
-
     /// Whether the fault leaves nodes and network alone, so that it also works on clusters that the
     /// harness does not run.
     pub fn is_outside_nodes(&self) -> bool {
@@ -242,7 +236,6 @@ pub fn parse_faults(list: &str) -> Result<Vec<&'static FaultKind>, UnknownFault>
 }
 
 /// The names in a list of faults, each with its variant: `kill,delay leader, 200ms` has two faults.
-#[doc(hidden)]
 pub fn split_faults(list: &str) -> Vec<(&str, Option<String>)> {
     let mut faults: Vec<(&str, Option<String>)> = Vec::new();
     for part in list.split(',').map(str::trim) {

@@ -88,13 +88,11 @@ impl Footprint {
     }
 
     /// Whether it needs a leader or undisturbed links at its start.
-    #[doc(hidden)]
     pub fn needs_calm(self) -> bool {
         self.needs < Needs::FreeNode || self.damages
     }
 
     /// Whether it cannot begin while these faults are active.
-    #[doc(hidden)]
     pub fn is_prevented_by(self, others: &[Footprint], cluster: usize) -> bool {
         // A damaged node may need a majority of intact members to repair itself.
         let collides = |other: &Footprint| other.takes_copies() && (self.damages || other.damages);

@@ -10,7 +10,6 @@ use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-#[doc(hidden)]
 pub use self::paced::{lead_out, paced};
 use super::fault::{ClusterShape, Fault, FaultKind};
 use super::footprint::separate;

@@ -31,11 +31,9 @@ pub const EPISODE_GAP: Duration = Duration::from_millis(500);
 const POSTPONED: &str = "postponed";
 
 /// The reason in the record of a step whose run ended before its episode.
-#[doc(hidden)]
 pub const NEVER_DUE: &str = "its episode never began";
 
 /// The time by which a fault was due later than its step says.
-#[doc(hidden)]
 pub fn postponement(record: &FaultRecord) -> Duration {
     Duration::from_nanos(record.parameters[POSTPONED].as_u64().unwrap_or(0))
 }
@@ -47,7 +45,6 @@ pub fn awaits_leader(plan: &[PlannedFault]) -> bool {
 
 /// Steps whose planned times overlap, or nearly so.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Episode {
     /// The planned start of its first step.
     pub start: Duration,
@@ -57,7 +54,6 @@ pub struct Episode {
 
 /// The end of all faults that have begun so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Healed {
     /// The time of the last heal.
     pub time: Duration,
@@ -207,7 +203,6 @@ impl Sequence {
     }
 
     /// The same for an episode that is due `delay` after its planned start.
-    #[doc(hidden)]
     pub fn decide_postponed_episode(&self, delay: Duration) {
         let mut state = self.state.lock();
         let is_ready = self.give_up_events(&mut state) && self.has_recovered(&state);
@@ -223,7 +218,6 @@ impl Sequence {
 
     /// Waits until the next episode can begin. A recovery causes events too, so the steps of earlier
     /// episodes wait for their events until then.
-    #[doc(hidden)]
     pub async fn ready(&self) {
         let mut changes = self.changes.subscribe();
         loop {
@@ -240,13 +234,11 @@ impl Sequence {
     }
 
     /// The time by which an episode was postponed.
-    #[doc(hidden)]
     pub fn delay_of_episode(&self, position: usize) -> Duration {
         self.state.lock().delay(position)
     }
 
     /// Notes that a paced run begins a timed step so much later than planned.
-    #[doc(hidden)]
     pub fn postpone_step(&self, index: usize, delay: Duration) {
         self.state.lock().paced.insert(index, delay);
     }

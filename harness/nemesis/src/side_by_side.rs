@@ -35,7 +35,6 @@ const LATE: Duration = Duration::from_secs(1);
 
 /// A message of [`Injector::serve`].
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum Report {
     /// A fault was installed, skipped or healed.
     Record(Box<FaultRecord>),

@@ -23,7 +23,6 @@ const NODE_ROLES: [&str; 5] = ["one", "leader", "minority", "majority", "all"];
 
 /// A kind of fault with its target and its parameters.
 #[derive(Debug, Clone, PartialEq)]
-#[non_exhaustive]
 pub struct FaultSpec {
     /// The kind.
     pub kind: &'static FaultKind,
@@ -38,7 +37,6 @@ pub struct FaultSpec {
 
 /// The nodes or links that a fault hits.
 #[derive(Debug, Clone, PartialEq)]
-#[non_exhaustive]
 pub enum Target {
     /// The seed chooses the variant.
     Random,

@@ -232,7 +232,6 @@ pub trait ProcessControl: Send + Sync {
     /// Returns when the log of the node has everything that it wrote before the call.
     fn flush_log(&self, _node: NodeId) {}
     /// The resources that the processes of each node use now; empty if the platform cannot see them.
-    #[doc(hidden)]
     fn resources(&self) -> BTreeMap<NodeId, resources::Used> {
         BTreeMap::new()
     }

@@ -8,7 +8,6 @@ use crate::process::tree::descendants;
 
 /// A path of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct NodePath {
     /// The path as the node knows it.
     pub inside: PathBuf,

@@ -18,7 +18,6 @@ pub fn own_binary() -> PathBuf {
 }
 
 /// The same, for a process that is going to change its root, after which the kernel may show another path.
-#[doc(hidden)]
 pub fn pin_own_binary() -> PathBuf {
     let path = own_binary();
     PINNED.get_or_init(|| path).clone()

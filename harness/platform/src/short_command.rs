@@ -23,7 +23,6 @@ const SHOWN_MAX: usize = 400;
 
 /// A command that has ended.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Finished {
     /// Its exit status; none after a signal.
     pub status: Option<i32>,

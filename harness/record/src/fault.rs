@@ -17,7 +17,6 @@ pub const OPTIONAL: &str = "optional";
 /// stayed connected and running.
 pub const QUORUM_LEFT_IN_GROUP: &str = "quorum_left_in_group";
 /// The parameter with the time at which the heal began. A node may serve again before the heal is complete.
-#[doc(hidden)]
 pub const HEAL_BEGAN: &str = "heal_began";
 
 /// Outcome of a fault.
@@ -68,14 +67,12 @@ pub struct FaultRecord {
 
 impl FaultRecord {
     /// The time from which it was being installed; none if it never was.
-    #[doc(hidden)]
     pub fn install_began(&self) -> Option<u64> {
         let is_timed = self.parameters.get(EVENT).is_none();
         self.installed_time.map(|time| if is_timed { time.min(self.planned_time) } else { time })
     }
 
     /// Whether a majority of the nodes among which it acted stayed connected and running.
-    #[doc(hidden)]
     pub fn leaves_majority(&self) -> bool {
         self.parameters[QUORUM_LEFT_IN_GROUP] == true || self.parameters["quorum_left"] != false
     }

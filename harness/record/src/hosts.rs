@@ -13,7 +13,6 @@ pub struct Subnet {
 
 /// The machine of a node, or that of the harness.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Host {
     /// Its only address.
     pub address: Ipv4Addr,
@@ -25,7 +24,6 @@ pub struct Host {
 
 /// All machines of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Hosts {
     /// The network that they share.
     pub subnet: Subnet,

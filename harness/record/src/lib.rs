@@ -3,7 +3,6 @@
 //! The crates that make runs and those that read them share these types. A program that only reads
 //! runs therefore needs none of the crates that make them.
 
-#[doc(hidden)]
 pub mod commands;
 mod fault;
 pub mod hosts;
@@ -11,7 +10,6 @@ mod node_id;
 pub mod output;
 pub mod program;
 mod read_mode;
-#[doc(hidden)]
 pub mod refusal;
 
 pub use fault::{

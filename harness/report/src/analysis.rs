@@ -22,20 +22,9 @@ use crate::{
 };
 
 /// Judges a run. `checks` are those of the workload, already run on the history; this function adds
-/// the checks of the run itself (`complete`, `faults`, `exercised-under-fault`, `crash`).
+/// the checks of the run itself, such as `faults` and `crash`. With the `folder` of the run it also
+/// checks the assertions, and quotes the node logs in the summary of a violation.
 pub fn analyze(
-    run: &RunInfo,
-    facts: &RunFacts,
-    events: &[Event],
-    faults: &[FaultRecord],
-    checks: Vec<Check>,
-) -> Results {
-    analyze_with_logs(None, run, facts, events, faults, checks)
-}
-
-/// Like [`analyze`], and adds the check of the assertions in the folder of the run. The summary of a
-/// violation also uses the node logs there.
-pub fn analyze_with_logs(
     folder: Option<&Path>,
     run: &RunInfo,
     facts: &RunFacts,
@@ -78,7 +67,7 @@ impl Serialize for Judged<'_> {
     }
 }
 
-/// Like [`analyze_with_logs`], and keeps the figures.
+/// Like [`analyze`], and keeps the figures.
 pub fn judge<'a>(
     folder: Option<&Path>,
     recording: Recording<'a>,
@@ -368,7 +357,7 @@ mod tests {
     }
 
     fn steady(run: &RunInfo, facts: &RunFacts, faults: &[FaultRecord]) -> Results {
-        analyze(run, facts, &fixtures::steady(), faults, vec![fixtures::valid_check()])
+        analyze(None, run, facts, &fixtures::steady(), faults, vec![fixtures::valid_check()])
     }
 
     fn installed() -> Vec<FaultRecord> {
@@ -419,7 +408,7 @@ mod tests {
             let events = fixtures::history(ops);
             let checks = vec![fixtures::valid_check()];
             let run = fixtures::run(&["partition"]);
-            let results = analyze(&run, &fixtures::facts(), &events, &installed(), checks);
+            let results = analyze(None, &run, &fixtures::facts(), &events, &installed(), checks);
             named(&results, "exercised-under-fault").clone()
         };
         let none_ran = judge(&[op(100, EventKind::Ok)]);
@@ -441,7 +430,7 @@ mod tests {
             let faults = [installed(), vec![kill.clone()]].concat();
             let run = fixtures::run(&["partition", "kill"]);
             let events = fixtures::history(ops);
-            let results = analyze(&run, &fixtures::facts(), &events, &faults, Vec::new());
+            let results = analyze(None, &run, &fixtures::facts(), &events, &faults, Vec::new());
             named(&results, "exercised-under-fault").clone()
         };
         let under_partition = op(4500, EventKind::Ok);
@@ -462,6 +451,7 @@ mod tests {
         let ops = [(1500, EventKind::Ok), (4500, EventKind::Info), (9500, EventKind::Ok)]
             .map(|(start, outcome)| Op { process: start, f: "read", start, latency: 10, outcome });
         let results = analyze(
+            None,
             &fixtures::run(&["partition"]),
             &fixtures::facts(),
             &fixtures::history(&ops),
@@ -474,7 +464,7 @@ mod tests {
     #[test]
     fn nothing_judged_is_unknown() {
         let run = fixtures::run(&["none"]);
-        let results = analyze(&run, &fixtures::facts(), &fixtures::steady(), &[], Vec::new());
+        let results = analyze(None, &run, &fixtures::facts(), &fixtures::steady(), &[], Vec::new());
         assert_eq!(results.verdict, Verdict::Unknown);
     }
 
@@ -538,7 +528,7 @@ mod tests {
         assert_eq!(named(&results, crate::checklist::COMPLETE).summary, words);
         assert!(crate::junit::render(&run, &facts, &results, &[]).unwrap().contains(words));
         let checks = vec![fixtures::invalid_check()];
-        let invalid = analyze(&run, &facts, &fixtures::steady(), &installed(), checks);
+        let invalid = analyze(None, &run, &facts, &fixtures::steady(), &installed(), checks);
         assert_eq!(invalid.exit(), Exit::Invalid);
     }
 
@@ -567,14 +557,14 @@ mod tests {
         }
         let run = fixtures::run(&["none"]);
         let results =
-            analyze(&run, &fixtures::facts(), &events, &[], vec![fixtures::valid_check()]);
+            analyze(None, &run, &fixtures::facts(), &events, &[], vec![fixtures::valid_check()]);
         // This operation is `info`, the next one is not.
         assert!(results.latency_of(&LatencyScope::All).unwrap().max < 60 * MS);
         for event in events.iter_mut().filter(|event| event.time == 5_600 * MS) {
             event.scheduled = Some(4_600 * MS);
         }
         let results =
-            analyze(&run, &fixtures::facts(), &events, &[], vec![fixtures::valid_check()]);
+            analyze(None, &run, &fixtures::facts(), &events, &[], vec![fixtures::valid_check()]);
         assert!(results.latency_of(&LatencyScope::All).unwrap().max >= 1_050 * MS);
     }
 
@@ -586,7 +576,7 @@ mod tests {
             (0..=10_000).step_by(500).filter(|at| !(4000..6000).contains(at)).map(op).collect();
         let run = fixtures::run(&["partition"]);
         let events = fixtures::history(&ops);
-        let results = analyze(&run, &fixtures::facts(), &events, &installed(), Vec::new());
+        let results = analyze(None, &run, &fixtures::facts(), &events, &installed(), Vec::new());
         let availability = &results.availability;
         assert_eq!(availability.window, SECOND);
         assert_eq!((availability.overall.available, availability.overall.windows), (8, 10));

@@ -11,7 +11,6 @@ const LINE_MAX: usize = 400;
 
 /// The end of the stdout or the stderr of one execution.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct OutputEnd {
     /// `stdout` or `stderr`.
     pub stream: &'static str,

@@ -63,7 +63,6 @@ pub(crate) fn took_nothing(faults: &[FaultRecord]) -> bool {
 
 /// A file that lost data in a power loss.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct LostFile {
     /// The index of the fault.
     pub fault: u64,

@@ -43,7 +43,6 @@ const SEARCH_TOLERANCE: u64 = 10;
 
 /// The meaning of an exit code. It is also the result of one piece of work in a [`Tally`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Exit {
     /// [`VALID`].
     Valid,
@@ -163,7 +162,6 @@ impl Tally {
 
     /// An empty tally in which a tenth of the pieces may have no verdict. Searches of earlier
     /// releases were judged so.
-    #[doc(hidden)]
     pub fn search() -> Tally {
         Tally { is_search: true, ..Tally::default() }
     }
@@ -287,7 +285,6 @@ impl FromIterator<Exit> for Tally {
 
 /// The code of a [`Tally`] of these codes. It is [`VALID`] without any, and a code of another program
 /// takes precedence.
-#[doc(hidden)]
 pub fn worst(codes: impl IntoIterator<Item = i32>) -> i32 {
     let mut tally = Tally::done();
     for code in codes {

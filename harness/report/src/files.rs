@@ -191,7 +191,8 @@ mod tests {
         let folder = root.path().join("register-partition/20261122T130501Z-42");
         let (run, facts) = (fixtures::run(&["none"]), fixtures::facts());
         let events = fixtures::steady();
-        let results = analysis::analyze(&run, &facts, &events, &[], vec![fixtures::valid_check()]);
+        let results =
+            analysis::analyze(None, &run, &facts, &events, &[], vec![fixtures::valid_check()]);
         write_run(&folder, &run).unwrap();
         fs::create_dir_all(folder.join("nodes/n1")).unwrap();
         fs::write(folder.join("nodes/n1/log"), "").unwrap();

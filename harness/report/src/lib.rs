@@ -19,12 +19,10 @@ pub mod assertions;
 mod background;
 pub mod checklist;
 pub mod combined;
-#[doc(hidden)]
 pub mod commands;
 mod conclusion;
 pub mod coverage;
 pub mod disk_losses;
-#[doc(hidden)]
 pub mod effects;
 pub mod exit_code;
 mod figure_lines;
@@ -45,7 +43,6 @@ pub mod recorded_run;
 mod recovery_check;
 pub mod results;
 mod run_checks;
-pub mod shell;
 pub mod shown;
 pub mod stdout;
 pub mod terminal;

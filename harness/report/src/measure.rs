@@ -219,7 +219,6 @@ pub fn availability(
 }
 
 /// The recovery time after each fault, as far as the operations alone show it.
-#[doc(hidden)]
 pub fn fault_recoveries(
     operations: &[TimedOperation<'_>],
     windows: &[FaultWindow],

@@ -100,7 +100,6 @@ fn read(folder: &Path, logs: &[String], began_at: Option<u64>) -> Vec<LogLine> {
 }
 
 /// The kinds of line that each node logged up to this time, in the order of their last lines.
-#[doc(hidden)]
 pub fn kinds(folder: &Path, facts: &RunFacts, until: u64) -> Vec<LineKind> {
     let Some(began_at) = facts.began_at else { return Vec::new() };
     let arrivals = arrivals(folder);
@@ -131,7 +130,6 @@ pub fn snapshots_installed(folder: &Path, facts: &RunFacts) -> Vec<(u64, NodeId)
 }
 
 /// The texts that a node logged up to this time of the run, with those of its first start.
-#[doc(hidden)]
 pub fn texts_until(folder: &Path, node: NodeId, time: u64) -> Vec<String> {
     let own = Vec::from_iter(arrivals(folder).into_iter().filter(|arrival| arrival.node == node));
     let length = own
@@ -146,7 +144,6 @@ pub fn texts_until(folder: &Path, node: NodeId, time: u64) -> Vec<String> {
 
 /// A function that gives the time at which the line at an offset of `node`'s log arrived, in ns since the run
 /// began. Lines from before the run get the time 0, and lines after the last arrival get no time.
-#[doc(hidden)]
 pub fn arrival_times(folder: &Path, node: NodeId) -> impl Fn(u64) -> Option<u64> + use<> {
     let own = Vec::from_iter(arrivals(folder).into_iter().filter(|arrival| arrival.node == node));
     move |offset| match own.partition_point(|arrival| arrival.length <= offset) {

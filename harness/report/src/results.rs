@@ -82,11 +82,9 @@ pub const SERVICES: &str = "services";
 /// See [`SERVICES`].
 pub const REMARKS: &str = "remarks";
 /// The entry of [`DESCRIPTION`] with the limits of all runs of the system.
-#[doc(hidden)]
 pub const LIMITS: &str = "limits";
 
 /// Whether an option has no effect on this system, in a run that was recorded without [`DESCRIPTION`].
-#[doc(hidden)]
 pub fn ignores_option(system: &str, option: &str) -> bool {
     match system {
         "store" => false,
@@ -212,7 +210,6 @@ pub struct NodeRole {
 
 impl NodeRole {
     /// Whether the node believes that it leads. Some systems call their leader the primary.
-    #[doc(hidden)]
     pub fn leads(&self) -> bool {
         matches!(self.role.as_str(), "leader" | "primary")
     }

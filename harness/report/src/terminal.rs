@@ -92,7 +92,6 @@ pub fn summary_of(judged: &Judged<'_>, report: &str, colour: Colour) -> String {
 }
 
 /// The same from the files of a run. `figures` are none for a run of an earlier release.
-#[doc(hidden)]
 pub fn summary_with_figures(
     run: &RunInfo,
     results: &Results,
@@ -401,7 +400,7 @@ mod tests {
     fn only_exit_code_0_is_called_valid() {
         let results = |facts: RunFacts| {
             let checks = vec![fixtures::valid_check()];
-            analysis::analyze(&fixtures::run(&[]), &facts, &fixtures::steady(), &[], checks)
+            analysis::analyze(None, &fixtures::run(&[]), &facts, &fixtures::steady(), &[], checks)
         };
         let text = |results: &Results| verdict_text(results, Colour::Never);
         let down = results(RunFacts { recovery: None, ..fixtures::facts() });
@@ -425,7 +424,7 @@ mod tests {
         let checks = vec![invalid, Check { reason: Some(text.to_owned()), ..unknown }];
         let run = fixtures::run(&[]);
         let facts = RunFacts { harness_failures: vec![text.to_owned()], ..fixtures::facts() };
-        let results = analysis::analyze(&run, &facts, &fixtures::steady(), &[], checks);
+        let results = analysis::analyze(None, &run, &facts, &fixtures::steady(), &[], checks);
         let summary = summary(&run, &facts, &results, "report.html", Colour::Never);
         assert_eq!(summary.matches("\nverdict").count(), 1, "{summary}");
         assert_eq!(summary.matches(r"refused\u001b[2J\nverdict").count(), 4, "{summary}");

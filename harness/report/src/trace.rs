@@ -88,7 +88,6 @@ pub struct Row {
 /// The kind of a [`Row`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum RowKind {
     /// Data for another node, or for the clients.
     Message {

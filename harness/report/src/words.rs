@@ -24,7 +24,6 @@ pub fn share(part: u64, whole: u64) -> String {
 }
 
 /// Such as `512 B` or `1.5 MiB`.
-#[doc(hidden)]
 pub fn size(bytes: f64) -> String {
     let unit = [(30, "GiB"), (20, "MiB"), (10, "KiB")]
         .into_iter()

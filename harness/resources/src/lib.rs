@@ -6,7 +6,6 @@
 #[cfg(target_os = "linux")]
 mod data;
 #[cfg(target_os = "linux")]
-#[doc(hidden)]
 pub mod limits;
 #[cfg(target_os = "linux")]
 mod processes;

@@ -28,7 +28,6 @@
 )]
 
 mod api;
-mod compat;
 mod record;
 
 #[cfg(target_arch = "x86_64")]
@@ -60,22 +59,17 @@ pub use api::node_data::NodeData;
 pub use api::options::{Branch, NodeGroup, OwnTmp, PrepareTmp, Setup, WorldOptions};
 pub use api::outcome::{Ended, Outcome, Refused, Spin};
 pub use api::places::{CALLS, IMAGES, NODES, OUTPUT, ROOT, RUN, TEMPORARY, address, is_of_host};
-pub use api::{events, functions, halt, orders, requests, triggers};
-#[doc(hidden)]
-pub use compat::{run, run_branch, run_with};
+pub use api::{events, functions, halt, requests, triggers};
 #[cfg(target_arch = "x86_64")]
-#[doc(hidden)]
 pub use enclosure::restored::restore;
 pub use record::compare::{Difference, compare, differ_only_in_memory_maps};
 pub use record::fingerprint::Fingerprint;
 pub use record::host_files::HostFiles;
-#[doc(hidden)]
 pub use record::snapshot::Snapshot;
 #[cfg(target_arch = "x86_64")]
 pub use tracer::run::trace_world;
 
 /// The wall clock at the start of a world, in nanoseconds since 1970: 2026-01-01 00:00:00 UTC.
-#[doc(hidden)]
 pub const WALL_START: u64 = 1_767_225_600_000_000_000;
 
 /// Returns an error, because only x86-64 is supported.
@@ -89,7 +83,6 @@ pub fn trace_world(_: WorldOptions, _: Setup) -> Result<(Outcome, NodeData), Wor
 
 /// Changes nothing, because no world can run here.
 #[cfg(not(target_arch = "x86_64"))]
-#[doc(hidden)]
 pub fn restore(
     _: &Snapshot,
     _: &std::path::Path,

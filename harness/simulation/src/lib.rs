@@ -28,7 +28,6 @@ mod client;
 mod client_loop;
 mod command;
 pub mod commands;
-mod compat;
 mod coverage;
 mod damage;
 mod disk;
@@ -70,8 +69,6 @@ pub mod worlds;
 
 pub use self::report::{SimulationReport, Violation};
 pub use command::SimulateCommand;
-#[doc(hidden)]
-pub use compat::{explore, simulate};
 pub use coverage::{Counter, Coverage};
 pub use invariants::InvariantViolation;
 pub use options::{Checks, FaultIntensity, SimulationOptions, TraceMode};

@@ -8,7 +8,6 @@ use std::time::Duration;
 use planted_bugs::Bug;
 use server::api::{ApiConfig, Operations};
 use server::bootstrap::{Founders, FoundersRecord, Standing};
-use server::bug::Bugs;
 use server::config::Mode;
 use server::consensus::EngineKind;
 use server::driver::{Machine, MachinesConfig, prepare_state};
@@ -395,6 +394,5 @@ fn operations(node: NodeId, settings: NodeSettings, shards: ShardMapCache) -> Op
         tick: Duration::from_micros(settings.tick),
         metrics: Arc::default(),
         test_hooks: false,
-        bugs: Bugs::NONE,
     })
 }

@@ -9,9 +9,6 @@ use planted_bugs::benchmark::further_arguments;
 use planted_bugs::{BUGS, Bug};
 use systems::setup::SetupSpec;
 
-#[doc(hidden)]
-pub use crate::compat::{run_model_check, run_simulation};
-
 /// Options of `simulate`.
 #[derive(Debug, Args)]
 pub struct SimulateArgs {
@@ -47,7 +44,7 @@ pub struct ModelCheckArgs {
     #[arg(long, default_value_t = 60)]
     pub depth: usize,
     /// Time limit of the exploration
-    #[arg(long = "budget", alias = "time-limit", default_value = "10m", value_parser = duration, value_name = "TIME")]
+    #[arg(long = "budget", default_value = "10m", value_parser = duration, value_name = "TIME")]
     pub time_limit: Duration,
     /// Plant a bug in the built-in store; see `list bugs`
     #[arg(long, value_name = "NAME")]

@@ -15,8 +15,6 @@ use report::exit_code::Exit;
 
 use self::subcommand::Subcommand;
 pub(crate) use self::subcommand::unreadable_run;
-#[doc(hidden)]
-pub use crate::compat::cli::*;
 use crate::executor::pool::NoResultsError;
 use crate::run::RunSpec;
 use crate::run::prepare::moved;
@@ -156,20 +154,10 @@ mod tests {
     }
 
     #[test]
-    fn earlier_names_of_options_are_hidden_aliases() {
+    fn stored_names_of_options_are_hidden_aliases() {
         let renamed = [
             ("run", "--program", "--fault-order", "swarm"),
             ("run", "--check-time-budget", "--check-budget", "7s"),
-            ("hunt", "--side-by-side", "--jobs", "7"),
-            ("compare a b", "--page", "--html", "file"),
-            ("replay a", "--times", "--runs", "7"),
-            ("shrink a", "--times", "--runs", "7"),
-            ("crash-points a", "--nodes", "--scope", "one"),
-            ("check a", "--time-budget", "--budget", "7s"),
-            ("bench", "--case-time-limit", "--case-budget", "7s"),
-            ("bench", "--case-memory-limit", "--case-memory-budget", "7GiB"),
-            #[cfg(feature = "simulation")]
-            ("model-check", "--time-limit", "--budget", "7s"),
         ];
         for (line, old, new, value) in renamed {
             let with = |option: &str| values(&format!("{line} {option} {value}"));

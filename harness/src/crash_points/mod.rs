@@ -63,7 +63,7 @@ pub(crate) struct CrashPointsSpec {
     #[arg(long, value_enum, default_value_t = CrashKind::PowerLoss)]
     pub(crate) crash: CrashKind,
     /// The nodes that crash
-    #[arg(long = "scope", alias = "nodes", value_name = "SCOPE", value_enum, default_value_t = Crashing::All)]
+    #[arg(long = "scope", value_name = "SCOPE", value_enum, default_value_t = Crashing::All)]
     pub(crate) scope: Crashing,
     /// Time limit; the crash points that are tried first are spread over the run
     #[arg(long, default_value = "10m", value_parser = duration, value_name = "TIME")]

@@ -22,7 +22,6 @@ const CORES_OF_A_REAL_RUN: usize = 4;
 
 /// The way in which a recorded run is made again.
 #[derive(Debug, Clone, Default, Args, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct RerunOptions {
     /// Number of concurrent runs; 0 for one simulated run per core, or one real run per four cores
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(0..=64))]

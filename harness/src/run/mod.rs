@@ -73,8 +73,6 @@ use self::records::live_run::LiveRun;
 use self::records::run_folder::{RunFolder, RunFolderError};
 use self::records::{cut_off, own_files, recorded_images, recorded_variables};
 pub use self::spec::RunSpec;
-#[doc(hidden)]
-pub use crate::compat::run::*;
 use crate::scenario::{self, Scenario};
 
 /// The platform of a run, and the reason for the choice.
@@ -209,11 +207,7 @@ pub(crate) fn assemble(
     disks.set_model(spec.disk_model.unwrap_or_default()).map_err(std::io::Error::other)?;
     let moved = options.setup.as_ref().is_some_and(|setup| setup.get(&processes::MOVED) > 0);
     let cluster = cluster.with_services(options.description().services(spec.nodes));
-    if spec.earlier_release {
-        system.repeat_earlier_release();
-    }
-    let mut cluster =
-        cluster.with_positions_of(system.clone()).of_earlier_release(spec.earlier_release);
+    let mut cluster = cluster.with_positions_of(system.clone());
     cluster.may_have_single_copies = options.adapter.is_some();
     let programs =
         upgrade::programs(spec, &options.description()).map_err(std::io::Error::other)?;

@@ -35,7 +35,7 @@ pub use expand::expand;
 pub(crate) use expand::scenario_of;
 pub use file::{Scenario, ScenarioError};
 pub(crate) use identity::{Damage, Identity, Rate, Symptom};
-pub(crate) use options::{INTERNAL, LIMIT, table_arguments};
+pub(crate) use options::{INTERNAL, LIMIT, RETIRED, table_arguments};
 pub use options::{Options, of_run};
 pub(crate) use order::{possible, sort, with_steps_before};
 pub use plan::{Setting, StepError, planned, steps};

@@ -14,6 +14,9 @@ pub(crate) const INTERNAL: [&str; 5] = ["full-log", "leak-clock", "branch", "obs
 /// Options whose faults the scenario of a run has as steps.
 const IN_STEPS: [&str; 3] = ["ending", "near", "step"];
 
+/// An option that stored runs may have, and that is ignored: a simulated run repeats with its own build only.
+pub(crate) const RETIRED: &str = "earlier-release";
+
 pub(crate) const LIMIT: &str = "limit";
 /// Options that may be repeated, so that their value in a file may be a list.
 const LISTS: [&str; 2] = [LIMIT, "step"];
@@ -67,10 +70,8 @@ impl Options {
         }
         if is_recorded && !has_first_start {
             self.set("first-start", "unsynced");
-            if self.get("world").as_deref() == Some("sealed") {
-                self.set("earlier-release", true);
-            }
         }
+        self.unset(RETIRED);
     }
 
     /// Command-line arguments, such as `--nodes=3`, `--keep-quorum`.
@@ -132,6 +133,7 @@ pub fn of_run(options: &serde_json::Value, seed: u64) -> Options {
     }
     // As text, because TOML integers have 63 bits only.
     kept.set("seed", seed.to_string());
+    kept.unset(RETIRED);
     kept
 }
 

@@ -14,7 +14,7 @@ use crate::outcome::{RunFailure, RunId, RunOutcome, RunPurpose};
 use crate::render::portable_command;
 use crate::run::records::own_files;
 use crate::scheduling::{CONFIRMATIONS, KEPT_RUNS};
-use crate::simulation::{self, Found};
+use simulation::Found;
 
 /// Simulates until `runs` returns, first the plans of the search in the folder `origin`. Returns false if
 /// the simulation ended with an error, so that a part of the search is missing.

@@ -39,7 +39,7 @@ pub struct HuntSpec {
     #[arg(long, value_enum)]
     pub world: Option<World>,
     /// Number of runs at the same time; 0 for as many as fit on the cores
-    #[arg(long = "jobs", alias = "side-by-side", value_name = "JOBS", default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..=64))]
+    #[arg(long = "jobs", value_name = "JOBS", default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..=64))]
     pub jobs: u8,
     /// Seed of the search [default: random]
     #[arg(long)]

@@ -38,7 +38,7 @@ pub struct CompareArgs {
     #[arg(long)]
     pub json: bool,
     /// Write the comparison to this file, as an HTML page
-    #[arg(long = "html", alias = "page", value_name = "FILE")]
+    #[arg(long = "html", value_name = "FILE")]
     pub page: Option<PathBuf>,
 }
 

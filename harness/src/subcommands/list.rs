@@ -193,7 +193,7 @@ fn system_page(system: &SystemEntry) -> String {
 
 #[cfg(feature = "simulation")]
 fn simulated_parts() -> Vec<(String, String)> {
-    crate::simulation::PARAMETERS.iter().map(|parameter| parameter.row("simulate")).collect()
+    simulation::PARAMETERS.iter().map(|parameter| parameter.row("simulate")).collect()
 }
 
 #[cfg(not(feature = "simulation"))]

@@ -36,7 +36,6 @@ pub type Members = BTreeMap<NodeId, MemberRole>;
 
 /// A task of an operator. A system may have the commands for some of them only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Operator {
     /// Lists, removes and adds members.
     Members,
@@ -108,7 +107,6 @@ impl fmt::Display for AdminAction {
 
 /// One call of an administrative command of a description.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct CommandCall {
     /// The name of its `[[fault]]`.
     pub name: String,
@@ -172,7 +170,6 @@ pub trait Admin: Send + Sync {
     }
 
     /// Whether a new member is added before its process starts.
-    #[doc(hidden)]
     fn adds_before_start(&self) -> bool {
         self.only_replaces_members()
     }

@@ -10,7 +10,6 @@ use crate::setup::Parameter;
 use crate::{System, SystemOptions, consul, etcd, galera, nats, rabbitmq, redis, zookeeper};
 
 /// A protocol.
-#[non_exhaustive]
 pub struct Protocol {
     /// Its name in a description.
     pub name: &'static str,

@@ -16,7 +16,6 @@ pub struct ReplicaState {
 
 /// The members of a group, as one node knows them.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct MemberList {
     /// The group.
     pub group: u32,

@@ -12,7 +12,6 @@ pub type StopFaults = Arc<dyn Fn(Instant) -> bool + Send + Sync>;
 
 /// Nodes with one program.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct Service {
     /// Its name in the description.
     pub name: String,
@@ -39,7 +38,6 @@ pub struct Service {
     /// The services that its first start waits for.
     pub after: BTreeMap<String, Condition>,
     /// Whether the first start of its other nodes waits until its first node is ready.
-    #[doc(hidden)]
     pub waits_for_first: bool,
     /// Whether [`Nodes::check_health`](crate::Nodes::check_health) says anything about its nodes.
     pub has_health_check: bool,
@@ -60,7 +58,6 @@ pub struct Service {
 /// The state of a service that another one waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Condition {
     /// Its nodes were started.
     Started,
@@ -73,7 +70,6 @@ pub enum Condition {
 /// The treatment of a node that ends by itself.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum RestartPolicy {
     /// That is a crash.
     #[default]
@@ -86,7 +82,6 @@ pub enum RestartPolicy {
 
 /// A class of faults from which a service can be spared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Exposure {
     /// Cut and shaped links.
     Network,
@@ -117,7 +112,6 @@ impl Exposure {
 /// The least status that stands for a signal.
 const SIGNALLED: i32 = 128;
 /// The statuses that stand for SIGILL, SIGTRAP, SIGABRT, SIGBUS, SIGFPE, SIGSEGV and SIGSYS.
-#[doc(hidden)]
 pub const CRASH_STATUSES: [i32; 7] = [132, 133, 134, 135, 136, 139, 159];
 /// Time in which the nodes of a service must be healthy, unless it has its own.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -176,7 +170,6 @@ impl Service {
 
 /// The network counters of a container.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Traffic {
     /// Number of connections that were not accepted.
     pub refused: u64,

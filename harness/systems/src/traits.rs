@@ -96,17 +96,14 @@ pub trait Nodes: Send + Sync {
     }
 
     /// Whether the other `nodes` can join the first node, which is the only one that was started.
-    #[doc(hidden)]
     fn is_first_node_ready(&self, _nodes: &BTreeMap<NodeId, SocketAddr>) -> BoxFuture<'_, bool> {
         Box::pin(async { true })
     }
 
     /// Tells the clients what `cluster.init` has printed.
-    #[doc(hidden)]
     fn set_init_output(&self, _output: &str) {}
 
     /// Lets the next starts form a new cluster, because all nodes have lost their data.
-    #[doc(hidden)]
     fn forget_cluster(&self) {}
 
     /// Whether a node may end with this status at any time, to be started again.
@@ -189,7 +186,6 @@ pub trait System: Nodes {
     fn abandon_load(&self) {}
 
     /// The network counters of a container of a system with its own load; none if it does not run.
-    #[doc(hidden)]
     fn traffic(&self, _node: NodeId) -> BoxFuture<'_, Option<crate::service::Traffic>> {
         Box::pin(async { None })
     }
@@ -231,10 +227,6 @@ pub trait System: Nodes {
     fn release(&self, _nodes: &BTreeMap<NodeId, SocketAddr>) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async { Ok(()) })
     }
-
-    /// Says that a sealed run of an earlier release is repeated, whose connections must be the same.
-    #[doc(hidden)]
-    fn repeat_earlier_release(&self) {}
 
     /// Reads the state that this node has itself; none if the system does not tell it.
     fn replica(&self, _address: SocketAddr) -> BoxFuture<'_, Option<ReplicaState>> {
@@ -280,7 +272,6 @@ pub trait System: Nodes {
     }
 
     /// The same for a spare, which is idle most of the time and may share its connection.
-    #[doc(hidden)]
     fn spare_client(
         &self,
         node: NodeId,
@@ -291,7 +282,6 @@ pub trait System: Nodes {
     }
 
     /// Whether a client costs no more than a connection, so that a run may have hundreds of spares.
-    #[doc(hidden)]
     fn has_cheap_clients(&self) -> bool {
         false
     }
@@ -304,7 +294,6 @@ pub trait System: Nodes {
 
     /// Whether a node is healthy in its role, where only the leader takes operations: by default, whether
     /// it tells its status.
-    #[doc(hidden)]
     fn serves_in_role(&self, _node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
         Box::pin(async move { self.status(address, self.status_patience()).await.is_some() })
     }

@@ -51,7 +51,7 @@ fn a_scenario_is_run_replayed_and_compared() {
     for line in ["verdict        the same: valid", "faults         the same: 1 pause"] {
         assert!(replayed.stdout.contains(line), "{}", replayed.stdout);
     }
-    let compared = dir.run(&["compare", run.path(), run.path(), "--page", "compared.html"]);
+    let compared = dir.run(&["compare", run.path(), run.path(), "--html", "compared.html"]);
     compared.assert_code(0);
     assert!(compared.stdout.contains("throughput"), "{}", compared.stdout);
     assert!(dir.path().join("compared.html").exists());

@@ -103,7 +103,7 @@ fn those_that_hold_are_a_valid_check() {
 /// the variables of the test.
 fn a_search_has_a_finding_for_each() {
     let dir = folder_with("real-only");
-    let limits = ["--side-by-side=1", "--time-limit=7s", "--budget=40s", "--findings=2"];
+    let limits = ["--jobs=1", "--time-limit=7s", "--budget=40s", "--findings=2"];
     let first = dir.expect_run(1, &[&["hunt", "--adapter=mine.toml"][..], &limits].concat());
     assert_eq!(first.stderr.matches("so all runs are real").count(), 1, "{}", first.stderr);
     let missed = r#"not reached: reachable "a snapshot is taken" at asserting.py:7"#;

@@ -129,10 +129,7 @@ fn histories() {
         ),
         (&["check", "good", "--model", "nope"], &["unknown model \"nope\"", "hint: one of"]),
         (&["check", "good", "--model", "register", "--initial", "{"], &["--initial"]),
-        (
-            &["check", "good", "--model", "register", "--time-budget", "9999999999999s"],
-            &["too long"],
-        ),
+        (&["check", "good", "--model", "register", "--budget", "9999999999999s"], &["too long"]),
         (&["check", "gone", "--model", "register"], &["open gone: No such file"]),
         (&["check", "folder"], &["folder is not the folder of a run", "hint: "]),
         (&["report", "folder"], &["folder is not the folder of a run", "hint: "]),

@@ -130,14 +130,8 @@ fn no_further_run_is_started() {
 fn a_search_ends_although_a_run_hangs() {
     let dir = TestFolder::new();
     // A run is started only if 12 s are left behind its time limit.
-    let arguments = [
-        "hunt",
-        "--world=real",
-        "--side-by-side=1",
-        "--time-limit=7s",
-        "--budget=23s",
-        "--grace=500ms",
-    ];
+    let arguments =
+        ["hunt", "--world=real", "--jobs=1", "--time-limit=7s", "--budget=23s", "--grace=500ms"];
     let mut search = dir.start(&arguments);
     let is_run = |pid: &Pid| {
         let command = std::fs::read_to_string(format!("/proc/{pid}/cmdline"));

@@ -181,8 +181,7 @@ fn a_search_tries_earlier_findings_again() {
     let store = store.replace("\noptions = { ", "\noptions = { workload = ['cas-register'], ");
     fs::write(dir.path().join("store.toml"), store).expect("the folder is ours");
     // Each search has time for one run.
-    let hunt =
-        "hunt --adapter=store.toml --world=real --side-by-side=1 --time-limit=7s --budget=23s";
+    let hunt = "hunt --adapter=store.toml --world=real --jobs=1 --time-limit=7s --budget=23s";
     let (first, page) = night(&dir, 1, &format!("{hunt} --seed=1 --bug=cas-zero-unchecked"));
     assert!(page.contains("| new |"), "{page}");
     let before = json(&first.join("hunt.json"));

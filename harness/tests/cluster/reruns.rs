@@ -16,7 +16,7 @@ pub(crate) fn tests() -> Vec<Test> {
             jobs_do_not_change(LOSS, "why --futures 2", 0)
         }),
         Test::ci("reruns::jobs_do_not_change_shrink", &[SealedWorld], || {
-            jobs_do_not_change(LOSS, "shrink --times 2", 0)
+            jobs_do_not_change(LOSS, "shrink --runs 2", 0)
         }),
         Test::ci("reruns::jobs_do_not_change_crash_points", &[SealedWorld], || {
             jobs_do_not_change(UNSYNCED, "crash-points", 1)
@@ -109,7 +109,7 @@ fn an_adapter_that_moved_is_replaced() {
     let explained = dir.run(&["why", run.path(), moved, "--budget=0s"]);
     explained.assert_code(2);
     assert!(explained.stderr.contains("the run is invalid by"), "{}", explained.stderr);
-    dir.run(&["shrink", run.path(), moved, "--tries=1", "--times=1"]).assert_code(0);
+    dir.run(&["shrink", run.path(), moved, "--tries=1", "--runs=1"]).assert_code(0);
     assert!(run.text("shrunk.toml").contains("/second/adapter.toml"));
     let pair = ["--pairs=1", "--nodes=1", "--faults=none", "--time-limit=1s", "--no-load"];
     dir.run(&[&["sealed-check", moved], &pair[..]].concat()).assert_code(0);

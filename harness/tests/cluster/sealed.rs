@@ -147,7 +147,7 @@ fn a_violation_is_explained_and_shrunk() {
     let why = run.text("why.txt");
     assert!(why.contains("Until 2.99") || why.contains("Until 3.00"), "{why}");
     assert!(why.contains("could be avoided; then the fault `power"), "{why}");
-    let shrunk = dir.run(&["shrink", run.path(), "--times", "3"]);
+    let shrunk = dir.run(&["shrink", run.path(), "--runs", "3"]);
     shrunk.assert_code(0);
     assert!(shrunk.stdout.contains("failed 3 of 3 times"), "{}", shrunk.stdout);
     assert!(!run.text("shrunk.toml").contains("fault = \"pause\""));
@@ -432,8 +432,7 @@ fn what_does_not_work_there_is_refused() {
 fn a_search_is_continued() {
     let dir = TestFolder::new();
     // The grace lets the last run end on a busy machine.
-    let limits =
-        ["--world=sealed", "--side-by-side=1", "--time-limit=7s", "--budget=10s", "--grace=5m"];
+    let limits = ["--world=sealed", "--jobs=1", "--time-limit=7s", "--budget=10s", "--grace=5m"];
     let first = dir.run(
         &[
             &["hunt", "--system=etcd", "--seed=1", "--workload=register", "--faults=partition"][..],

@@ -59,7 +59,6 @@ pub use crate::kv::{ErrorKind, ReadMode, Relation};
 type BoxFuture<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// [`Endpoint::connect`] for all crates, so that the client side of HTTP/2 is compiled once.
-#[doc(hidden)]
 #[inline(never)]
 pub fn connect(endpoint: &Endpoint) -> BoxFuture<'_, Result<Channel, tonic::transport::Error>> {
     Box::pin(endpoint.connect())

@@ -32,7 +32,6 @@ pub fn unpadded(name: &str) -> &str {
 
 /// A bug of the benchmark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Benchmarked {
     /// The name on the command line.
     pub name: &'static str,

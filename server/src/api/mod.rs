@@ -21,7 +21,3 @@ pub use http::fuzz as http_fuzz;
 pub use http::{Gateway, GatewayConfig};
 pub(crate) use node_details::{GroupSize, NodeDetails};
 pub use readiness::Readiness;
-
-// The old name, for programs written against earlier versions.
-#[doc(hidden)]
-pub use grpc_middleware::GrpcMiddleware as Front;

@@ -9,7 +9,6 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use serde::{Deserialize, Serialize};
 
-use crate::bug::Bugs;
 use crate::driver::Fsync;
 use crate::space::SpaceLimits;
 use crate::types::NodeId;
@@ -145,10 +144,6 @@ pub enum UsageError {
     /// The settings cannot be read.
     #[error(transparent)]
     Settings(#[from] SettingsError),
-    /// Not returned any more.
-    #[doc(hidden)]
-    #[error("there is no bug {0:?}")]
-    NoSuchBug(String),
     /// The option `--bug` was given.
     #[error(
         "this program cannot plant bug {0:?}\n\
@@ -187,7 +182,7 @@ impl ServeArgs {
         }
         let settings = self.into_settings()?;
         let space = settings.space_limits();
-        Ok((settings.resolve(Bugs::NONE)?, space))
+        Ok((settings.resolve()?, space))
     }
 
     /// The settings of the file under those of the flags.

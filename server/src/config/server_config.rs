@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::bug::Bugs;
 use crate::driver::Fsync;
 use crate::types::NodeId;
 
@@ -62,8 +61,6 @@ pub struct ServerConfig {
     pub insecure_bind: bool,
     /// Let operators end the process (`Admin.Die`), which tests want.
     pub test_hooks: bool,
-    /// Has no effect.
-    pub bugs: Bugs,
 }
 
 /// A single node, or a member of a cluster.

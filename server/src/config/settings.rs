@@ -13,7 +13,6 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use toml::{Table, Value};
 
-use crate::bug::Bugs;
 use crate::driver::Fsync;
 use crate::space::SpaceLimits;
 use crate::types::NodeId;
@@ -336,7 +335,7 @@ impl Settings {
     }
 
     /// The complete configuration, except for [`Self::space_limits`].
-    pub fn resolve(self, bugs: Bugs) -> Result<ServerConfig, UsageError> {
+    pub fn resolve(self) -> Result<ServerConfig, UsageError> {
         let node = match self.node {
             Some(node) => NodeId(node),
             None if self.mode == Mode::Single => NodeId(1),
@@ -403,7 +402,6 @@ impl Settings {
             balance_leaders: self.balance_leaders.0,
             insecure_bind: self.insecure_bind,
             test_hooks: self.test_hooks,
-            bugs,
         })
     }
 

@@ -5,8 +5,6 @@ use std::time::Duration;
 
 use clap::Parser;
 
-use crate::bug::Bugs;
-
 use super::*;
 
 #[derive(Parser)]
@@ -161,7 +159,7 @@ fn every_key_is_in_the_sample() {
     assert_eq!(all.peers.len(), 3);
     let timing = &all.timing;
     assert!(timing.tick.is_some() && timing.election_ticks.is_some());
-    let resolved = all.resolve(Bugs::NONE).unwrap();
+    let resolved = all.resolve().unwrap();
     resolved.check().unwrap();
 }
 
@@ -178,7 +176,7 @@ fn the_printed_settings_resolve_to_the_same_configuration() {
         let config = config(&arguments).unwrap();
         let printed = Settings::of(&config).to_toml();
         let again: Settings = toml::from_str(&printed).unwrap();
-        assert_eq!(again.resolve(Bugs::NONE).unwrap(), config, "{printed}");
+        assert_eq!(again.resolve().unwrap(), config, "{printed}");
     }
 }
 

@@ -133,7 +133,6 @@ fn assert_message(message: &Message, durable_term: u64) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bug::Bugs;
     use crate::consensus::{EngineConfig, RaftEngine};
     use crate::log_store::RecoveredLog;
     use crate::membership::Configuration;
@@ -147,7 +146,6 @@ mod tests {
             election_ticks: 10,
             heartbeat_ticks: 1,
             seed: 0,
-            bugs: Bugs::NONE,
             logger: slog::Logger::root(slog::Discard, slog::o!()),
         };
         let mut log = RecoveredLog::default();

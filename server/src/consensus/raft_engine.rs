@@ -35,7 +35,6 @@ use super::persistence::{Done, Persistence};
 use super::repair::RepairState;
 use super::repair_peers::Search;
 use super::storage_health::StorageWait;
-use crate::bug::Bugs;
 use crate::log_store::{LogPosition, RecoveredLog, context_with_checksum};
 use crate::membership::Configuration;
 use crate::replica::{AppliedState, Persist};
@@ -63,8 +62,6 @@ pub struct EngineConfig {
     pub heartbeat_ticks: usize,
     /// Seed of the election timeouts.
     pub seed: u64,
-    /// Has no effect.
-    pub bugs: Bugs,
     /// The logger of raft-rs.
     pub logger: slog::Logger,
 }

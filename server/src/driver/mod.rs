@@ -68,7 +68,6 @@ pub use messages::{Answered, Ask, KeptAlive, NodeError, ReadReply, WriteReply};
 pub use node::{Node, NodeConfig, NodeHandle, StartError};
 pub use reply_to::AnswerSink;
 pub use snapshot_io::{OutgoingSnapshot, SentSnapshot};
-#[doc(hidden)]
 pub use stores::prepare_state;
 #[cfg(feature = "rocksdb")]
 pub(crate) use {node::OnDisk, scrub::ScrubbedDirectory};

@@ -19,7 +19,6 @@ use super::apply_thread::{Machine, MachinesConfig};
 use super::node::StartError;
 
 /// Does to the state of a group what the start of this node does before it opens the state.
-#[doc(hidden)]
 pub fn prepare_state<S: StateStores>(
     node: NodeId,
     log: &mut dyn LogStore,

@@ -35,13 +35,11 @@ use crate::types::{GroupId, LogIndex, Term};
 pub(crate) use checksum::{context_with_checksum, fails_checksum};
 pub(crate) use members::{OnDamage, record_members, recorded_members};
 pub use memory::MemoryLogStore;
-#[doc(hidden)]
 pub use repair::prepare_for_empty_state;
 pub use repair::{Cause, Repair};
 pub use segments::SegmentLogStore;
 #[cfg(any(test, fuzzing))]
 pub use segments::fuzz;
-#[doc(hidden)]
 pub use segments::{EntryRecord, LogDamage, SimulatedLog};
 #[cfg(feature = "rocksdb")]
 pub(crate) use segments::{InspectedLog, LogPart};
@@ -137,7 +135,6 @@ pub trait LogStore: Send {
 
 /// The result of [`LogStore::scrub`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Scrubbed {
     /// The number of bytes that were verified.
     pub bytes: u64,
@@ -151,7 +148,6 @@ pub struct Scrubbed {
 
 /// The result of [`LogStore::load_within`].
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct PartlyLoadedLog {
     pub(crate) log: RecoveredLog,
     /// The sizes of the first entries of `log`, which were not loaded. They have only an index and a

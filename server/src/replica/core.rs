@@ -18,7 +18,6 @@ use super::snapshots::Snapshots;
 use super::status::{MemberStatus, ReplicaStatus};
 use super::transfer::{Transfer, candidate};
 use super::versions::Versions;
-use crate::bug::Bugs;
 use crate::command::{Command, LogCommand};
 use crate::consensus::{Engine, EngineConfig, EngineKind, ProposeError};
 use crate::log_store::{LogPosition, RecoveredLog};
@@ -75,7 +74,6 @@ impl Replica {
             election_ticks: config.election_ticks,
             heartbeat_ticks: config.heartbeat_ticks,
             seed: config.seed,
-            bugs: Bugs::NONE,
             logger: config.logger.clone(),
         };
         let (log, reset) = (fitting.log, fitting.reset);

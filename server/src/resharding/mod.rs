@@ -78,10 +78,6 @@ pub use rebalance::{Nodes, RebalanceError};
 pub(crate) use scan_part::{PartError, PartQuery};
 pub use service::GroupsService;
 
-// The old name, for programs written against earlier versions.
-#[doc(hidden)]
-pub use map_cache::ShardMapCache as ShardsView;
-
 /// The configuration of resharding on one node.
 #[derive(Debug, Clone)]
 pub struct ReshardingConfig {

@@ -51,7 +51,3 @@ pub use tls::{PeerTls, ServerTls, TlsError};
 #[cfg(any(test, fuzzing))]
 pub use tokens::fuzz as tokens_fuzz;
 pub use tokens::{Credential, Right, Secret, TokenError, Tokens};
-
-// The old name, for programs written against earlier versions.
-#[doc(hidden)]
-pub use acceptor::Acceptor as Gate;

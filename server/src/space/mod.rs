@@ -45,7 +45,6 @@ const QUOTA_BYTES_MIN: u64 = 1 << 20;
 /// The limits on a node's use of its disk. [`crate::Settings::space_limits`] has the configured
 /// ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct SpaceLimits {
     /// Size of the states of all groups on the node, from which writes are refused; 0: no quota.
     pub quota_bytes: u64,

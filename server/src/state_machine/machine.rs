@@ -11,7 +11,6 @@ use super::sessions::{SessionTable, Verdict};
 use super::snapshots::{SnapshotStore, SnapshotWork};
 use super::store::{StateStore, StateStoreError};
 use super::{keys, leases, shards, txn};
-use crate::bug::Bugs;
 use crate::command::{
     Command, CommandError, LogCommand, Outcome, OutcomeKind, SessionLimits, Versioned,
 };
@@ -28,8 +27,6 @@ use crate::types::LogIndex;
 pub struct StateMachineConfig {
     /// Has no effect: the commands say how many sessions may be open at once.
     pub sessions_max: usize,
-    /// Has no effect.
-    pub bugs: Bugs,
 }
 
 /// The state machine cannot go on.

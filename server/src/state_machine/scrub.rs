@@ -5,12 +5,10 @@ use crate::medium::Condition;
 
 /// The limits of a step.
 #[derive(Debug, Clone, Copy)]
-#[non_exhaustive]
 pub struct ScrubStep {
     /// The step ends after about so many bytes.
     pub bytes_max: u64,
     /// Has no effect: a step only reports damage.
-    #[doc(hidden)]
     pub has_peers: bool,
     /// Then the step keeps no tables from being deleted after it has ended.
     #[cfg_attr(not(feature = "rocksdb"), expect(dead_code, reason = "nothing is on disk"))]
@@ -19,7 +17,6 @@ pub struct ScrubStep {
 
 /// The result of a step.
 #[derive(Debug, Clone, Copy)]
-#[non_exhaustive]
 pub struct ScrubProgress {
     /// The bytes that were verified.
     pub bytes: u64,

@@ -6,7 +6,6 @@ use bytes::Bytes;
 
 /// The size of a state as it is stored. Deleted and overwritten data counts until it is compacted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct StateSize {
     /// The size of its files.
     pub file_bytes: u64,
@@ -50,7 +49,6 @@ pub type CompactionWork = Box<dyn FnOnce() -> Compacted + Send>;
 
 /// The part of a state that was compacted.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Compacted {
     /// Everything up to the end.
     All,

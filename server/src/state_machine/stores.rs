@@ -36,13 +36,11 @@ pub trait StateStores: Send + 'static {
 
     /// Records durably that the state of a group is lost, if its files are missing. The group must
     /// have had a state. The record ends with [`Self::discard_set_aside`].
-    #[doc(hidden)]
     fn record_loss_if_missing(&mut self, _group: GroupId) -> Result<(), StateStoreError> {
         Ok(())
     }
 
     /// Is a loss recorded for the group, or a state set aside?
-    #[doc(hidden)]
     fn is_lost(&self, _group: GroupId) -> bool {
         false
     }

@@ -13,7 +13,6 @@ use prost::Message;
 use proto::kv::kv_client::KvClient;
 use proto::kv::pipelined_response::Response;
 use proto::kv::{ErrorKind, PipelineRequest, PipelinedRequest};
-use server::bug::Bugs;
 use server::config::{SecurityConfig, StorageKind};
 use server::types::GroupId;
 use server::{Listeners, Server, ServerConfig, Settings};
@@ -327,7 +326,7 @@ async fn walk(nodes: u64, peer_port: PeerPort) {
             security: security.clone(),
             tick: Duration::from_millis(20),
             election_ticks: ELECTION_TICKS,
-            ..with_http(settings.resolve(Bugs::NONE).unwrap())
+            ..with_http(settings.resolve().unwrap())
         };
         servers.push(Server::start_with(config, listeners).await.unwrap());
     }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use proto::client::Client;
-use server::bug::Bugs;
 use server::config::Mode;
 use server::driver::NodeHandle;
 use server::layers::{Layers, NoLayers};
@@ -156,7 +155,7 @@ impl Cluster {
         let address =
             |(node, address): (&u64, &SocketAddr)| (node.to_string(), address.to_string());
         let peers = self.addresses.iter().map(address).collect();
-        let config = Settings { peers, ..settings }.resolve(Bugs::NONE).unwrap();
+        let config = Settings { peers, ..settings }.resolve().unwrap();
         ServerConfig {
             cluster: "test".to_owned(),
             mode: self.mode,

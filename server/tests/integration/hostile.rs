@@ -13,7 +13,6 @@ use proto::raft::peer_client::PeerClient;
 use proto::raft::{Batch, Envelope, Frame, frame};
 use protobuf::Message as _;
 use raft::eraftpb;
-use server::bug::Bugs;
 use server::config::StorageKind;
 use server::metrics::Refused;
 use server::types::GroupId;
@@ -226,7 +225,7 @@ async fn malformed_streams_do_not_affect_other_clients() {
             redirect: false,
         }),
         tick: Duration::from_millis(20),
-        ..settings.resolve(Bugs::NONE).unwrap()
+        ..settings.resolve().unwrap()
     };
     let listeners = Listeners { clients, peers: Some(peers), http: Some(http) };
     let server = Server::start_with(config, listeners).await.unwrap();

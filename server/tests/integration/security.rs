@@ -12,7 +12,6 @@ use proto::kv::{
 };
 use proto::raft::peer_client::PeerClient;
 use proto::raft::{Frame, Handshake, frame};
-use server::bug::Bugs;
 use server::config::{SecurityConfig, StorageKind};
 use server::metrics::Refused;
 use server::types::GroupId;
@@ -58,7 +57,7 @@ impl Secured {
                 security: security.clone(),
                 tick: Duration::from_millis(20),
                 election_ticks: ELECTION_TICKS,
-                ..settings.resolve(Bugs::NONE).unwrap()
+                ..settings.resolve().unwrap()
             };
             let listeners = Listeners { clients, peers: Some(peers), http: None };
             servers.insert(node, Server::start_with(config, listeners).await.unwrap());
@@ -343,7 +342,7 @@ async fn keys_that_cannot_be_used_are_an_error_that_names_the_file() {
     security.tokens = Some(directory.path().join("missing"));
     let settings = Settings { mode: server::config::Mode::Single, ..Settings::default() };
     let settings = Settings { storage: StorageKind::Memory, ..settings };
-    let config = ServerConfig { security, ..settings.resolve(Bugs::NONE).unwrap() };
+    let config = ServerConfig { security, ..settings.resolve().unwrap() };
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let error = Server::start_on(config, listener).await.err().unwrap().to_string();
     assert!(error.contains("missing"), "{error}");

@@ -3,22 +3,8 @@
 use history::Operation;
 
 use super::linearizable::{Meter, decide, partition, verify};
-use super::{Budget, Check, CheckFn, CheckOptions, PartitionCounts, Verdict};
-use crate::model::{
-    Counter, Decision, Entry, FencingLock, KvAppend, Model, MultiRegister, Mutex, ObjectModel,
-    Register, UnsuitableOperation, VersionedRegister,
-};
-
-/// The models that can be checked in two ways.
-pub const DOUBLECHECKS: &[(&[&str], CheckFn)] = &[
-    (&["register", "cas-register", "kv"], doublecheck_object::<Register>),
-    (&["versioned-register"], doublecheck_object::<VersionedRegister>),
-    (&["multi-register"], doublecheck_object::<MultiRegister>),
-    (&["kv-append"], doublecheck_object::<KvAppend>),
-    (&["mutex"], doublecheck_object::<Mutex>),
-    (&["fencing-lock"], doublecheck_object::<FencingLock>),
-    (&["counter"], doublecheck_object::<Counter>),
-];
+use super::{Budget, Check, CheckOptions, PartitionCounts, Verdict};
+use crate::model::{Decision, Entry, Model, ObjectModel, UnsuitableOperation};
 
 /// A model of which only the step function is used.
 pub(super) struct Plain<'a, M>(pub(super) &'a M);

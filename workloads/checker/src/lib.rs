@@ -30,7 +30,6 @@ pub mod isolation;
 mod kafka;
 pub mod linearizable;
 mod lock;
-pub mod log_patterns;
 mod long_fork;
 mod lookalike;
 pub mod model;
@@ -56,7 +55,7 @@ mod watch;
 
 pub use anomaly_filter::{AnomalyFilter, check_filtered};
 pub use anomaly_kinds::anomaly_kinds;
-pub use doublecheck::{DOUBLECHECKS, doublecheck_object};
+pub use doublecheck::doublecheck_object;
 pub use exercised::{commonest_error, exercised};
 pub use lookalike::explain_lookalikes;
 pub use process_order::check_sequential;

@@ -13,7 +13,6 @@ use crate::Value;
 /// What an operation does to its object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum Effect {
     /// It changes nothing, so a timeout leaves no doubt.
     Read,
@@ -25,8 +24,6 @@ pub enum Effect {
 
 /// The state on which the answer to a familiar function depends, besides the data that a read returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[doc(hidden)]
-#[non_exhaustive]
 pub enum Dependence {
     /// The function is allowed at any time.
     None,
@@ -52,7 +49,6 @@ const FAMILIAR: &[(Effect, Dependence, &[&str])] = &[
 ];
 
 /// The row of a familiar function.
-#[doc(hidden)]
 pub fn familiar(f: &str) -> Option<(Effect, Dependence)> {
     let row = FAMILIAR.iter().find(|(.., names)| names.contains(&f));
     row.map(|&(effect, dependence, _)| (effect, dependence))
@@ -61,7 +57,6 @@ pub fn familiar(f: &str) -> Option<(Effect, Dependence)> {
 /// The effects of the functions of one workload. The default knows only the familiar names.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-#[doc(hidden)]
 pub struct Effects {
     declared: BTreeMap<String, Effect>,
 }
@@ -113,7 +108,6 @@ impl Effects {
 }
 
 /// Whether a function continues earlier operations of its own client.
-#[doc(hidden)]
 pub fn continues_session(f: &str) -> bool {
     familiar(f).is_some_and(|(_, dependence)| dependence == Dependence::Session)
 }

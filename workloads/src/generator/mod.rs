@@ -43,8 +43,6 @@ pub fn only_reads(f: &str, value: &Value) -> bool {
 
 /// A kind of operation that only some runs of a workload have.
 #[derive(Debug, Clone, Copy)]
-#[doc(hidden)]
-#[non_exhaustive]
 pub struct OptionalOperation {
     /// Its name in `--with-operations` and `--without-operations`.
     pub name: &'static str,
@@ -54,10 +52,8 @@ pub struct OptionalOperation {
 
 /// The switch with which `bank` reads the balances before its first transfer, because an earlier run may
 /// have changed them.
-#[doc(hidden)]
 pub const OPENING_READ: &str = "opening-read";
 /// The switch with which `watch` ends with scans of its ranges, which need no old revisions.
-#[doc(hidden)]
 pub const FINAL_SCANS: &str = "final-scans";
 
 /// Options of a generator.
@@ -83,19 +79,16 @@ pub trait Generator: Send {
 
     /// Turns one of the [optional operations](crate::workload::Workload::optional_operations), or
     /// [`OPENING_READ`] or [`FINAL_SCANS`], on or off.
-    #[doc(hidden)]
     fn switch(&mut self, _name: &str, _is_on: bool) {}
 
     /// A new key for an operation with this function, which only the final reads will use again; none if
     /// the operation must keep its key. On a shared key, the next write hides the loss of a slow write.
-    #[doc(hidden)]
     fn lone_key(&mut self, _f: &str) -> Option<Value> {
         None
     }
 
     /// Asks the generator to write `key` no more, because a read of it has missed an acknowledged write.
     /// The final reads can then tell whether that write is lost or only late. The key of a range is its prefix.
-    #[doc(hidden)]
     fn retire_key(&mut self, _key: &Value) {}
 
     /// Reports the completion of an operation of `worker`, so that later operations can build on

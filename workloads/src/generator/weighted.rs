@@ -19,7 +19,6 @@ const RECENT_MAX: usize = 4;
 
 /// The way in which the argument of an operation is drawn.
 #[derive(Debug, Clone, PartialEq)]
-#[non_exhaustive]
 pub enum Argument {
     /// An integer that no other operation has.
     Unique,
@@ -103,7 +102,6 @@ impl WeightedGenerator {
     }
 
     /// The same generator for operations with these effects.
-    #[doc(hidden)]
     pub fn with_effects(self, effects: Effects) -> Self {
         Self { effects, ..self }
     }

@@ -175,7 +175,6 @@ pub struct Workload {
 
 impl Workload {
     /// The operations that the seed of a run turns on or off, unless its options name them.
-    #[doc(hidden)]
     pub fn optional_operations(&self) -> &'static [crate::generator::OptionalOperation] {
         if self.name == REVISIONS.name { crate::generator::revisions::OPTIONAL } else { &[] }
     }

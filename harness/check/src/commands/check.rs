@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use anyhow::{Context, anyhow};
 use record::output;
 use report::exit_code::{Exit, Tally};
-use report::html::{CheckPage, RecordedFaults, render_check_with};
+use report::html::{CheckPage, RecordedFaults, render_check};
 use report::terminal::Colour;
 use report::{shown, stdout};
 use serde::Serialize;
@@ -292,7 +292,7 @@ fn page(file: &Path, job: &Job, judged: &Judged, version: &str) -> String {
         check: &check,
         version,
     };
-    render_check_with(&page, &faults)
+    render_check(&page, &faults)
 }
 
 /// Gives the shown operations artificial times: one step for each event before them.

@@ -9,7 +9,6 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use rand_chacha::ChaCha8Rng;
-use sealed::orders::Milestone;
 use sealed::triggers::{Effect, Scope, Strike, Trigger};
 
 use super::{KILL, PARTITION, PAUSE, POWER_LOSS};
@@ -17,6 +16,15 @@ use crate::context::{FaultContext, Installed, Skipped};
 use crate::fault::{Fault, FaultKind};
 use crate::plan::PlannedFault;
 use crate::record::FaultRecord;
+
+/// A kind of system call by which a node promises durability.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Milestone {
+    /// A sync of any kind, such as fsync(2), msync(2) or a write with O_DSYNC.
+    Sync,
+    /// A write to the connection of a client.
+    Answer,
+}
 
 /// The kinds that can begin at an event.
 const EFFECTS: [(&FaultKind, Effect); 4] = [

@@ -25,7 +25,6 @@ const SIDE_MIN: usize = 8;
 /// The bits that were flipped on one disk.
 #[derive(Debug, Default, Serialize)]
 #[serde(transparent)]
-#[non_exhaustive]
 pub struct BitRot {
     flips: Vec<Flip>,
 }

@@ -29,7 +29,6 @@ const RECENT_SHARE: f64 = 0.75;
 
 /// Kind of loss.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum LossKind {
     /// One bit of the last written bytes is flipped.
     Flip,

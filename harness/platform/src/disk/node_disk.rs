@@ -68,7 +68,6 @@ impl Disk {
     }
 
     /// The same behind the file system, where no fault affects a reader.
-    #[doc(hidden)]
     pub fn stored_data(&self) -> PathBuf {
         self.device.content().join("data")
     }
@@ -130,12 +129,6 @@ impl Disk {
     pub fn set_conditions(&self, conditions: DiskConditions, seed: u64) {
         *self.conditions.lock() = conditions;
         self.device.set_conditions(conditions, seed);
-    }
-
-    /// The name of [`Self::set_conditions`] in release 734c631.
-    #[doc(hidden)]
-    pub fn set_trouble(&self, conditions: DiskConditions, seed: u64) {
-        self.set_conditions(conditions, seed);
     }
 
     /// Counters since the disk was created.

@@ -3,7 +3,6 @@
 
 /// The evidence that a node keeps data on its disk, the weakest first.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Usage {
     /// Only the harness has changed the disk.
     #[default]

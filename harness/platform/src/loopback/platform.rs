@@ -106,12 +106,6 @@ impl Loopback {
         self.processes.enable_clocks()
     }
 
-    /// The name of [`Self::enable_clocks`] in release 734c631.
-    #[doc(hidden)]
-    pub fn arrange_clocks(&mut self) -> Result<(), PlatformError> {
-        self.enable_clocks()
-    }
-
     fn await_proxies(&self) -> Result<(), PlatformError> {
         let links: Vec<Link> = self.proxies.keys().copied().collect();
         let results = self.fabric.probe(&links, READY_TIMEOUT)?;

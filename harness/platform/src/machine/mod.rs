@@ -67,7 +67,6 @@ fn node_folder(log: &Path) -> Option<&Path> {
 
 /// A folder that a node sees in place of one of the machine.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct OwnFolder {
     /// Its absolute path for the harness.
     pub path: PathBuf,

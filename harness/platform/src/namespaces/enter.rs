@@ -91,7 +91,6 @@ pub fn enter(options: &EnterOptions) -> Result<Entered, EnterError> {
 }
 
 /// The same, and these absolute paths stay reachable even if they are below /run.
-#[doc(hidden)]
 pub fn enter_keeping(options: &EnterOptions, needed: &[PathBuf]) -> Result<Entered, EnterError> {
     let threads = thread_count().map_err(|error| PlatformError::os("count own threads", error))?;
     if threads != 1 {

@@ -68,12 +68,6 @@ impl Namespaces {
         self.processes.enable_clocks()
     }
 
-    /// The name of [`Self::enable_clocks`] in release 734c631.
-    #[doc(hidden)]
-    pub fn arrange_clocks(&mut self) -> Result<(), PlatformError> {
-        self.enable_clocks()
-    }
-
     /// Waits until packets flow over every link.
     fn await_network(&self) -> Result<(), PlatformError> {
         let nodes = || self.topology.nodes.keys().copied();

@@ -59,7 +59,6 @@ impl Assertions {
     }
 
     /// The same for the files with the wanted names, such as `n1-command-7.jsonl`.
-    #[doc(hidden)]
     pub fn read_files(run: &Path, is_wanted: &dyn Fn(&str) -> bool) -> Assertions {
         let mut assertions = Assertions::default();
         let folder = run.join(NAME);

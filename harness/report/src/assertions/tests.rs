@@ -185,8 +185,7 @@ fn each_violation_is_shown_with_its_node_location_and_details() {
     let facts = fixtures::facts();
     let checks: Vec<Check> = vec![fixtures::valid_check()];
     let events = fixtures::steady();
-    let results =
-        analysis::analyze_with_logs(Some(folder.path()), &run, &facts, &events, &[], checks);
+    let results = analysis::analyze(Some(folder.path()), &run, &facts, &events, &[], checks);
     assert_eq!(results.exit_code, crate::exit_code::INVALID);
     let shown = terminal::summary(&run, &facts, &results, "report.html", Colour::Never);
     expect![[r#"

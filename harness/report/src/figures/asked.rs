@@ -13,7 +13,6 @@ use crate::words;
 
 /// Numbers of operations that were sent.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Sent {
     /// The number of reads.
     pub reads: u64,
@@ -23,7 +22,6 @@ pub struct Sent {
 
 /// The situations on which a valid verdict rests. Its text is a line of the summary.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Asked {
     /// The number of times that another node became the leader; none if no single leader was seen.
     pub leader_changes: Option<u64>,

@@ -151,7 +151,6 @@ impl Served {
 
 impl Measurement<'_> {
     /// The value of a cost, or the reason why the run has none.
-    #[doc(hidden)]
     pub fn cost(&self, cost: Cost, period: Period) -> Result<f64, &'static str> {
         const TOO_SHORT: &str =
             "the measured period is too short, or too few such operations succeeded";

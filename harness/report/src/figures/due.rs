@@ -23,7 +23,6 @@ const DROPPED_ENTRIES_MAX: u64 = 200_000;
 /// The end of an operation, as its client saw it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Outcome {
     /// Served: it took effect.
     Ok,
@@ -46,7 +45,6 @@ impl Outcome {
 
 /// An operation that was due during the load.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct DueOperation<'a> {
     /// The time at which the schedule wanted it sent.
     pub due: u64,

@@ -61,8 +61,6 @@ impl Share {
 
 /// Service that is below its level at the end of the operations.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[doc(hidden)]
-#[non_exhaustive]
 pub struct Shortfall {
     /// The last error.
     pub error: Option<String>,

@@ -14,7 +14,6 @@ const FILE: &str = "load.json";
 /// The rule by which clients start operations.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Pacing {
     /// On a schedule that does not wait for answers.
     #[default]
@@ -28,7 +27,6 @@ pub enum Pacing {
 
 /// Operations that one client dropped because it was too far behind.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Backlog {
     /// The number of the client.
     pub client: usize,
@@ -50,7 +48,6 @@ impl Backlog {
 
 /// The content of `load.json`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct LoadRecord {
     /// The rule by which clients started operations.
     pub pacing: Pacing,
@@ -86,7 +83,6 @@ pub struct LoadRecord {
     pub stalls: Vec<Range<u64>>,
     /// The times in which the harness could not observe the system fairly, in order: the harness and
     /// its client programs used most of the machine, or the harness did not run for long.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub starved: Vec<Range<u64>>,
     /// The time at which each episode was due; empty without `--episodes`.

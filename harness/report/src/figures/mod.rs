@@ -51,10 +51,8 @@ use serde::{Deserialize, Serialize};
 use workloads::history::Event;
 
 pub use self::asked::{Asked, Sent};
-#[doc(hidden)]
 pub use self::costs::{Cost, Period};
 pub use self::due::{DueOperation, Outcome};
-#[doc(hidden)]
 pub use self::level::Shortfall;
 pub use self::limits::Limit;
 pub use self::load_record::{Backlog, LoadRecord, Pacing};
@@ -69,7 +67,6 @@ use crate::results::{RunFacts, RunInfo};
 
 /// The figures of a run: the field `figures` of `results.json`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Figures {
     /// The end of the load. Later operations, such as the final reads, enter no figure.
     pub load_end: u64,
@@ -126,7 +123,6 @@ pub struct Measurement<'a> {
     /// The share of their time for which usual answers keep the clients busy.
     client_load: f64,
     /// The time at the start whose operations are left out.
-    #[doc(hidden)]
     pub warm_up: u64,
     served: costs::Served,
     /// The resources that the nodes used; empty for an external cluster, and for a run of an earlier release.
@@ -239,7 +235,6 @@ impl<'a> Measurement<'a> {
 
 /// The service that is still below its level, or far slower, at the end of a history, although all
 /// faults are healed. The failures of operations that a recovery has added to the load do not count.
-#[doc(hidden)]
 pub fn shortfall(events: &[Event], faults: &[FaultRecord], load: LoadRecord) -> Option<Shortfall> {
     let heal = faults.iter().filter_map(|fault| fault.healed_time).max()?;
     let run = crate::fixtures::run(&[]);

@@ -16,7 +16,6 @@ const OVERLOAD: &str = "the load exceeded what the system served to these client
 
 impl super::Figures {
     /// Whether operations were due faster than they were answered, even without a fault.
-    #[doc(hidden)]
     pub fn is_overloaded(&self) -> bool {
         self.notes.iter().any(|note| note == OVERLOAD)
     }

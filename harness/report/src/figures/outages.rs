@@ -21,7 +21,6 @@ pub(super) const FOLLOWS_AT_ONCE: u64 = 500_000_000;
 /// A time for which clients lacked some service. Operations only sample the state of the system, so
 /// the true time lies between two bounds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Outage {
     /// Its start.
     pub start: u64,
@@ -54,7 +53,6 @@ impl fmt::Display for Outage {
 
 /// A new leader after the start of a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct LeaderChange {
     /// The leader before the fault.
     pub from: NodeId,
@@ -66,7 +64,6 @@ pub struct LeaderChange {
 
 /// The figures of one fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct FaultFigures {
     /// Its position in the schedule.
     pub index: u64,

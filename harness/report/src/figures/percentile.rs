@@ -11,7 +11,6 @@ const MILLION: u64 = 1_000_000;
 /// The latency at a percentile. `NotServed` is greater than every time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(from = "Stored", into = "Stored")]
-#[non_exhaustive]
 pub enum Latency {
     /// The operation at this rank was served in so many nanoseconds.
     Served(u64),

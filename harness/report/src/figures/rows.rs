@@ -20,7 +20,6 @@ const REASON_LENGTH_MAX: usize = 200;
 /// A part of the time of a run. `Quiet`, `UnderFault` and `Recovery` add up to `All`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Phase {
     /// The whole load.
     #[default]
@@ -38,7 +37,6 @@ pub enum Phase {
 /// A part of the clients.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum ClientGroup {
     /// All clients.
     #[default]
@@ -55,7 +53,6 @@ pub enum ClientGroup {
 /// A part of the operations.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Operations {
     /// All operations.
     #[default]
@@ -89,7 +86,6 @@ impl Operations {
 
 /// The operations of one row. The default is the whole run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Scope {
     /// The part of the time.
     pub phase: Phase,
@@ -139,7 +135,6 @@ impl fmt::Display for Operations {
 
 /// Latency and availability of one scope.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Row {
     /// The operations of this row.
     #[serde(flatten)]
@@ -251,7 +246,6 @@ fn row(scope: Scope, Samples { due, served }: &Samples) -> Row {
 
 /// The operations that ended for one reason.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ErrorCount {
     /// Their outcome.
     pub outcome: Outcome,

@@ -36,14 +36,8 @@ pub struct CheckPage<'a> {
     pub version: &'a str,
 }
 
-/// Renders the page without faults.
-#[doc(hidden)]
-pub fn render_check(page: &CheckPage<'_>) -> String {
-    render_check_with(page, &RecordedFaults::Events(Vec::new()))
-}
-
 /// Renders the page.
-pub fn render_check_with(page: &CheckPage<'_>, faults: &RecordedFaults) -> String {
+pub fn render_check(page: &CheckPage<'_>, faults: &RecordedFaults) -> String {
     let check = &shown::check(page.check);
     let notes: Vec<String> = page.notes.iter().map(|note| shown::line(note)).collect();
     let page = &CheckPage { check, notes: &notes, ..*page };
@@ -138,16 +132,19 @@ mod tests {
     use crate::fixtures;
 
     fn page(check: &Check) -> String {
-        render_check(&CheckPage {
-            file: "a<b>.jsonl",
-            model: "register",
-            property: "linearizable",
-            about: "Each key is one register.",
-            operations: &[],
-            notes: &["one line is cut short".to_owned()],
-            check,
-            version: "0.0.0",
-        })
+        render_check(
+            &CheckPage {
+                file: "a<b>.jsonl",
+                model: "register",
+                property: "linearizable",
+                about: "Each key is one register.",
+                operations: &[],
+                notes: &["one line is cut short".to_owned()],
+                check,
+                version: "0.0.0",
+            },
+            &RecordedFaults::Events(Vec::new()),
+        )
     }
 
     #[test]

@@ -62,7 +62,7 @@ use crate::numbers::FaultWindow;
 use crate::results::{Results, RunFacts, RunInfo};
 
 pub use cause::{cause, events as event_list};
-pub use check_page::{CheckPage, render_check, render_check_with};
+pub use check_page::{CheckPage, render_check};
 pub use document::document;
 pub use facts::words_apart;
 pub use page::render;

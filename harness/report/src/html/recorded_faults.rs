@@ -16,7 +16,6 @@ const ROWS_MAX: usize = 2_000;
 
 /// What is known about the faults during a history.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub enum RecordedFaults {
     /// The faults in the folder of a run of the harness.
     Windows(Vec<FaultWindow>),

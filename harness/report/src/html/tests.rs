@@ -16,7 +16,7 @@ fn page(run: &RunInfo, events: &[Event], checks: Vec<Check>) -> String {
     fault.description = format!("partition: {SCRIPT_IN_A_VALUE}");
     let facts = fixtures::facts();
     let faults = [fault];
-    let results = analysis::analyze(run, &facts, events, &faults, checks);
+    let results = analysis::analyze(None, run, &facts, events, &faults, checks);
     let logs = ["nodes/n1/log".to_owned()];
     let lines = [LogLine {
         node: "n1".to_owned(),
@@ -143,7 +143,8 @@ fn only_a_page_with_exit_code_0_is_called_valid() {
     for (facts, headline) in
         [(down, "Did not recover"), (failed, "Harness failure"), (stopped, "Unknown")]
     {
-        let results = analysis::analyze(&run, &facts, &events, &[], vec![fixtures::valid_check()]);
+        let results =
+            analysis::analyze(None, &run, &facts, &events, &[], vec![fixtures::valid_check()]);
         let page = render(&ReportInput {
             run: &run,
             facts: &facts,
@@ -184,7 +185,7 @@ fn measured(ops: &[Op], faults: &[FaultRecord], facts: &RunFacts, load: LoadReco
         fault_recoveries: Vec::new(),
         availability: Default::default(),
         series: Default::default(),
-        ..analysis::analyze(run, facts, events, faults, vec![fixtures::valid_check()])
+        ..analysis::analyze(None, run, facts, events, faults, vec![fixtures::valid_check()])
     };
     let measurement = Measurement::new(Recording::new(run, facts, events, faults), Some(load));
     let input = ReportInput { run, facts, results, events, faults, logs: &[], lines: &[] };

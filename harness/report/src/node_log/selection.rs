@@ -13,7 +13,6 @@ const LINES_MAX: usize = 400;
 const HELD_MAX: usize = 4_000;
 
 /// The lines of one node that differ only in their numbers.
-#[doc(hidden)]
 #[derive(Debug, Clone)]
 pub struct LineKind {
     pub first: LogLine,

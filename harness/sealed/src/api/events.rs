@@ -16,7 +16,6 @@ const PATTERN_MAX: usize = 160;
 /// A kind of event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Kind {
     /// A function is called.
     Call,
@@ -73,7 +72,6 @@ impl Kind {
 
 /// The things that a world records besides file operations, log lines and roles.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Observe {
     /// Functions are watched from so many nanoseconds after the beginning of the run on; by default
     /// from the start of the world.
@@ -87,7 +85,6 @@ pub struct Observe {
 /// The records of a world. Times are nanoseconds since the beginning of the run, and negative while
 /// the cluster starts.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Observed {
     /// The programs and libraries whose functions were watched.
     pub programs: BTreeSet<String>,

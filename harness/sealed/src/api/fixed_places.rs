@@ -16,7 +16,6 @@ pub(crate) const PROGRAM: &str = "/mnt/bin/harness";
 
 /// The paths on the machine. A world shows these files there too.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct FixedPlaces {
     /// The folder with the user's files, without symbolic links.
     pub project: Option<PathBuf>,

@@ -52,7 +52,6 @@ const DERIVED: [&str; 5] = ["clone", "cmp", "default", "fmt", "hash"];
 
 /// A function.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub struct Function {
     /// The place of its first instruction in the file.
     pub offset: u64,

@@ -13,7 +13,6 @@ pub const HALTED: &str = "halted.json";
 
 /// The place at which a world halts.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Halt {
     /// The node.
     pub node: u16,
@@ -26,7 +25,6 @@ pub struct Halt {
 
 /// The result of a [`Halt`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Halted {
     /// A process is stopped, and not traced any more. The world ends with the next request to stop.
     At {

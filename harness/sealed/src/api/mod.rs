@@ -10,7 +10,6 @@ pub mod functions;
 pub mod halt;
 pub(crate) mod node_data;
 pub(crate) mod options;
-pub mod orders;
 pub(crate) mod outcome;
 pub(crate) mod places;
 pub mod requests;

@@ -51,7 +51,6 @@ pub struct Branch {
 
 /// Further options of a world, which have defaults.
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct Setup {
     /// Another future.
     pub branch: Option<Branch>,
@@ -88,13 +87,11 @@ pub struct Setup {
     /// that has every effect.
     pub groups: Vec<NodeGroup>,
     /// Absolute paths that programs need. A world shows an entry of the machine's /mnt only if it holds such a path.
-    #[doc(hidden)]
     pub needed: Vec<PathBuf>,
 }
 
 /// Nodes with the same task.
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct NodeGroup {
     /// Each node with the effects that it may get.
     pub nodes: BTreeMap<u16, Vec<Effect>>,

@@ -9,7 +9,6 @@ use crate::{Fingerprint, HostFiles};
 
 /// The end of a world, and what it noticed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Outcome {
     /// The end.
     pub ended: Ended,
@@ -28,7 +27,6 @@ pub struct Outcome {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spin: Option<Spin>,
     /// The resources that the nodes used since [`Request::Begin`](crate::requests::Request::Begin).
-    #[doc(hidden)]
     #[serde(default)]
     pub resources: Vec<resources::Sample>,
 }
@@ -39,7 +37,6 @@ pub struct Outcome {
 /// Either a thread of the node made no system call up to the tracer's limit, or the node had taken
 /// at least 90 % of the last 4 real seconds when a second stop signal aborted the world.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Spin {
     /// The node, from 1.
     pub node: u16,
@@ -49,7 +46,6 @@ pub struct Spin {
 
 /// A call that a program made, and that the world refused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Refused {
     /// The name of the program.
     pub program: String,

@@ -1,22 +1,66 @@
-//! Requests of the first program beside the released [`Order`](crate::orders::Order)s. They reach
-//! the tracer in the same way.
+//! Requests to the tracer. The first program of a simulation starts nodes and injects faults through
+//! a system call that only the tracer knows.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::PathBuf;
 
-use disk::DiskModel;
+use disk::{DiskConditions, DiskModel, Unsynced};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use crate::orders::{self, Link, LinkConditions, OrderError, Probed};
+/// Number of the system call. The kernel knows none with this number.
+pub(crate) const CALL: i64 = 24_242;
+/// Largest answer in bytes.
+pub(crate) const ANSWER_MAX: usize = 32 << 10;
+
+/// A directed link between two nodes.
+pub type Link = (u16, u16);
 
 /// A request to the world.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Request {
+    /// Starts a node that is not running. Answered by [`NodeState`].
+    Start {
+        /// The node, from 1.
+        node: u16,
+        /// The program file.
+        program: PathBuf,
+        /// Its arguments, with the name of the program.
+        arguments: Vec<String>,
+        /// File to which its output is appended, as an absolute path.
+        log: PathBuf,
+    },
+    /// Kills all processes of a node at once. Answered by [`NodeState`].
+    Kill(u16),
+    /// Lets no thread of the node run. Answered by [`NodeState`].
+    Pause(u16),
+    /// Ends a pause. Answered by [`NodeState`].
+    Resume(u16),
+    /// Sends SIGTERM to all processes of a node. Answered by [`NodeState`].
+    Terminate(u16),
+    /// Asks for the state of a node. Answered by [`NodeState`].
+    State(u16),
+    /// Carries nothing over exactly these links from now on. Answered by nothing.
+    Cut(BTreeSet<Link>),
+    /// Asks for counters. Answered by [`Counters`].
+    Counters,
+    /// Sets the wall clock of a node. Answered by nothing.
+    SetClock {
+        /// The node.
+        node: u16,
+        /// Nanoseconds ahead of the time of the world.
+        ahead: i64,
+        /// Nanoseconds that it gains in each second.
+        gains: i64,
+        /// Nanoseconds that it is further ahead in every second half of a period, and the length of
+        /// a half.
+        strobe: Option<(i64, u64)>,
+    },
     /// Kills a node so that its peers hear nothing until its next start. Answered by
-    /// [`NodeState`](crate::orders::NodeState).
+    /// [`NodeState`].
     PowerOff(u16),
     /// Gives these links conditions and packet faults, and the others none. The keys are those of
-    /// [`link_key`](crate::orders::link_key). Answered by nothing.
+    /// [`link_key`]. Answered by nothing.
     ShapePackets(BTreeMap<u32, (LinkConditions, PacketFaults)>),
     /// Sends probe packets over a link. Answered by [`Measured`], at once.
     Measure {
@@ -68,7 +112,7 @@ pub enum Request {
         reason: Option<String>,
     },
     /// Asks a node to end, by a signal to its main process only. Answered by
-    /// [`NodeState`](crate::orders::NodeState).
+    /// [`NodeState`].
     Stop {
         /// The node.
         node: u16,
@@ -85,7 +129,6 @@ pub enum Request {
 
 /// The length that the log of a node has reached at some moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct LogLength {
     /// The node.
     pub node: u16,
@@ -99,7 +142,6 @@ pub struct LogLength {
 
 /// A process of a node, other than its main one, that a signal other than SIGKILL has ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct SignalledChild {
     /// The name of its program, as in /proc.
     pub program: String,
@@ -109,8 +151,20 @@ pub struct SignalledChild {
 
 /// A request about the disk of a node.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum DiskRequest {
+    /// Mounts an empty disk on the folder `disk` of the node. Answered by nothing.
+    Create,
+    /// Sets its conditions; random errors are drawn from the number. Answered by nothing.
+    SetConditions(DiskConditions, u64),
+    /// Makes everything durable. Answered by nothing.
+    SyncAll,
+    /// Asks for its counters. Answered by [`disk::DiskCounters`].
+    Counters,
+    /// Reverts the changes that were not synced. No program may use the disk. Answered by
+    /// [`disk::PowerLoss`].
+    LosePower(Unsynced),
+    /// Detaches the disk, and leaves its folder `data` beside it. Answered by nothing.
+    Remove,
     /// Sets its model, and makes everything durable. Answered by nothing.
     SetModel(DiskModel),
     /// Asks for the losses of its latest power loss. Answered by [`disk::LossReport`].
@@ -121,7 +175,6 @@ pub enum DiskRequest {
 
 /// Faults of the packets on one directed link. Probabilities are between 0 and 1.
 #[derive(Debug, Clone, Copy, PartialEq, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct PacketFaults {
     /// Probability that a packet arrives twice.
     pub duplication: f64,
@@ -137,7 +190,6 @@ pub struct PacketFaults {
 
 /// The arrivals of probe packets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Measured {
     /// Their number and times.
     pub probed: Probed,
@@ -149,7 +201,6 @@ pub struct Measured {
 
 /// Counters of the packets of programs since the start of the world.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct PacketCounters {
     /// Packets sent twice.
     pub duplicated: u64,
@@ -167,10 +218,94 @@ pub struct PacketCounters {
     pub connections_reset: BTreeMap<u16, u64>,
 }
 
-/// Sends a request, and returns the answer.
+/// The key of a link in a map of conditions: JSON has only text and numbers as keys.
+pub fn link_key((from, to): Link) -> u32 {
+    u32::from(from) << 16 | u32::from(to)
+}
+
+/// The state of a node's processes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum NodeState {
+    /// Its main process runs.
+    Running {
+        /// The id of that process inside of the world.
+        pid: i32,
+    },
+    /// It is paused.
+    Paused {
+        /// The id of the main process inside of the world.
+        pid: i32,
+    },
+    /// It has ended, or never started.
+    Gone {
+        /// Exit code, or 128 + signal; none if it never started.
+        status: Option<i32>,
+    },
+}
+
+/// Conditions of one directed link.
+#[derive(Debug, Clone, Copy, PartialEq, Default, Serialize, Deserialize)]
+pub struct LinkConditions {
+    /// Additional delay in nanoseconds.
+    pub delay: u64,
+    /// Largest random deviation from it, in nanoseconds.
+    pub jitter: u64,
+    /// Probability that a segment is lost and must be sent again.
+    pub loss: f64,
+    /// Bits per second; none for no limit.
+    pub rate: Option<u64>,
+}
+
+/// The arrivals of probe packets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Probed {
+    /// Number of packets that arrived.
+    pub arrived: u32,
+    /// Their median delay in nanoseconds.
+    pub delay: Option<u64>,
+    /// Nanoseconds between the first and the last arrival.
+    pub span: u64,
+}
+
+/// Counters since the start of the world.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Counters {
+    /// Segments that were sent over a link that was cut, each repetition counted.
+    pub cut: u64,
+    /// Segments on links with conditions.
+    pub shaped: u64,
+    /// Segments that were lost by chance and sent again.
+    pub lost: u64,
+}
+
+/// The world refused a request, or there is no world.
+#[derive(Debug, thiserror::Error)]
+pub enum RequestError {
+    /// The request was refused.
+    #[error("{0}")]
+    Refused(String),
+    /// This process does not run in a sealed world.
+    #[error("cannot send a command to the simulator: {0}")]
+    NoWorld(io::Error),
+    /// The answer does not fit the request.
+    #[error("cannot read the simulator's answer: {0}")]
+    Answer(#[from] serde_json::Error),
+}
+
+/// Sends a request, and returns the answer. Simulated time goes on as for any other system call.
 ///
 /// # Errors
-/// Fails if the request is refused, and outside of a sealed world.
-pub fn send<T: DeserializeOwned>(request: &Request) -> Result<T, OrderError> {
-    orders::exchange(&serde_json::to_vec(request)?)
+/// Fails if the request is refused, and outside of a simulation.
+pub fn send<T: DeserializeOwned>(request: &Request) -> Result<T, RequestError> {
+    let request = serde_json::to_vec(request)?;
+    let mut answer = [0_u8; ANSWER_MAX];
+    // SAFETY: the tracer reads the request and writes the answer, each within the given length. The
+    // kernel has no such call and returns an error.
+    let length = unsafe {
+        libc::syscall(CALL, request.as_ptr(), request.len(), answer.as_mut_ptr(), answer.len())
+    };
+    let length =
+        usize::try_from(length).map_err(|_| RequestError::NoWorld(io::Error::last_os_error()))?;
+    let answer: Result<T, String> = serde_json::from_slice(&answer[..length])?;
+    answer.map_err(RequestError::Refused)
 }

@@ -23,7 +23,6 @@ const WHOLE_PATH: &str = "./";
 
 /// The nodes that a fault hits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Scope {
     /// Only the thread of the event.
     Thread,
@@ -50,7 +49,6 @@ const SCOPES: [(Scope, &str); 6] = [
 
 /// A node that is known only during the run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Whose {
     /// The one that was last seen to lead.
     Leader,
@@ -63,7 +61,6 @@ const WHOSE: [(Whose, &str); 2] = [(Whose::Leader, "leader"), (Whose::Same, "sam
 /// An event, and the nodes that are hit there. Its text is the variant of a step, such as
 /// `all, after rename 2 of n1: *.snap`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Trigger {
     /// The nodes that are hit.
     pub scope: Scope,
@@ -214,7 +211,6 @@ impl FromStr for Trigger {
 
 /// The action of the tracer at an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Effect {
     /// The nodes are killed.
     Kill,
@@ -243,7 +239,6 @@ pub struct Strike {
 
 /// The end of the wait for an event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Struck {
     /// The position of the triggered fault in the [`Setup`](crate::Setup).
     pub index: usize,
@@ -257,7 +252,6 @@ pub struct Struck {
 
 /// A fault that the tracer has begun.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Hit {
     /// Nanoseconds since the beginning of the run.
     pub time: u64,

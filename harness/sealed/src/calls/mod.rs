@@ -36,9 +36,9 @@ use libc::*;
 pub(crate) use self::on_disks::FileCalls;
 pub(crate) use self::processes::Mapping;
 pub(crate) use self::transfers::{is_read, is_ready, is_transfer};
-use crate::orders::CALL as ORDER;
 use crate::ptrace::tracee::{Tracee, arguments, set_arguments};
 use crate::record::call_names;
+use crate::requests::CALL as ORDER;
 use crate::tracer::tables::{Id, Next, Process, Thread};
 use crate::tracer::world::{Action, Trouble, World};
 

@@ -23,7 +23,6 @@ use serde_json::Value;
 pub(crate) use self::node_disk::{Disk, SyncTarget};
 pub(crate) use self::open_file::{DiskFile, OpenFile};
 use crate::clock::SECOND;
-use crate::orders::DiskOrder;
 use crate::requests::DiskRequest;
 use crate::tracer::world::Trouble;
 
@@ -98,42 +97,16 @@ impl Disks {
     }
 
     /// Obeys an order about the disk of a node.
-    pub(crate) fn obey(
-        &mut self,
-        node: u16,
-        order: DiskOrder,
-        now: u64,
-    ) -> Result<serde_json::Result<Value>, Trouble> {
-        if matches!(order, DiskOrder::Create) {
-            self.disks.insert(node, Disk::create(node, now)?);
-            return Ok(Ok(Value::Null));
-        }
-        let disk = self.get(node)?;
-        match order {
-            DiskOrder::Create => {}
-            DiskOrder::SetConditions(conditions, seed) => disk.set_conditions(conditions, seed),
-            DiskOrder::SyncAll => {
-                disk.record_all_mapped()?;
-                disk.tree.sync_all();
-            }
-            DiskOrder::Counters => return Ok(serde_json::to_value(disk.counters())),
-            DiskOrder::LosePower(unsynced) => {
-                return Ok(serde_json::to_value(disk.lose_power(unsynced, now)?));
-            }
-            DiskOrder::Remove => {
-                disk.remove()?;
-                self.disks.remove(&node);
-            }
-        }
-        Ok(Ok(Value::Null))
-    }
-
-    /// Answers a request about the disk of a node.
     pub(crate) fn answer(
         &mut self,
         node: u16,
         request: DiskRequest,
+        now: u64,
     ) -> Result<serde_json::Result<Value>, Trouble> {
+        if matches!(request, DiskRequest::Create) {
+            self.disks.insert(node, Disk::create(node, now)?);
+            return Ok(Ok(Value::Null));
+        }
         let disk = self.get(node)?;
         match request {
             DiskRequest::SetModel(model) => disk.tree.set_model(model),
@@ -141,6 +114,20 @@ impl Disks {
             DiskRequest::Changes => {
                 disk.record_all_mapped()?;
                 return Ok(serde_json::to_value(disk.tree.changes()));
+            }
+            DiskRequest::Create => {}
+            DiskRequest::SetConditions(conditions, seed) => disk.set_conditions(conditions, seed),
+            DiskRequest::SyncAll => {
+                disk.record_all_mapped()?;
+                disk.tree.sync_all();
+            }
+            DiskRequest::Counters => return Ok(serde_json::to_value(disk.counters())),
+            DiskRequest::LosePower(unsynced) => {
+                return Ok(serde_json::to_value(disk.lose_power(unsynced, now)?));
+            }
+            DiskRequest::Remove => {
+                disk.remove()?;
+                self.disks.remove(&node);
             }
         }
         Ok(Ok(Value::Null))

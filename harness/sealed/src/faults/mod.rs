@@ -2,6 +2,5 @@
 //!
 //! The faults that the first program orders directly are in `network`, `disks` and `clock`.
 
-mod crash_points;
 pub(crate) mod observing;
 pub(crate) mod triggered_faults;

@@ -75,8 +75,7 @@ impl World {
     /// Whether events of this kind matter now. Writes to sockets need a stop each, so only
     /// triggered faults ask for them.
     pub(crate) fn heeds(&self, is_wanted: impl Fn(Kind) -> bool) -> bool {
-        self.awaited.is_some() && (is_wanted(Kind::Sync) || is_wanted(Kind::Answer))
-            || self.observing.wanted.is_some() && (is_wanted(Kind::Log) || is_wanted(Kind::Sync))
+        self.observing.wanted.is_some() && (is_wanted(Kind::Log) || is_wanted(Kind::Sync))
             || self.triggered_faults.awaits(self.clock.now, is_wanted)
     }
 
@@ -85,9 +84,6 @@ impl World {
     pub(crate) fn observe(&mut self, event: Occurrence) -> Result<Option<usize>, WorldError> {
         if event.node == 0 {
             return Ok(None);
-        }
-        if let Some(crashed) = &mut self.awaited {
-            crashed.count(event.node, event.kind);
         }
         if event.kind.is_of_file() {
             self.observing.note_change(event.node);

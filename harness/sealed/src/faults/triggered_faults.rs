@@ -11,7 +11,7 @@ use disk::Unsynced;
 use crate::NodeGroup;
 use crate::WorldError;
 use crate::events::Kind;
-use crate::orders::{CrashPoint, Link};
+use crate::requests::Link;
 use crate::tracer::tables::{Id, Next, Wait};
 use crate::tracer::world::{Action, World};
 use crate::triggers::{Effect, Hit, Scope, Strike, Struck, Whose};
@@ -42,8 +42,6 @@ struct Pending {
     is_held: bool,
     /// The node that `of same` means.
     same: Option<u16>,
-    /// The crash of [`Order::AwaitCrash`](crate::orders::Order::AwaitCrash), in place of the effect.
-    ordered: Option<CrashPoint>,
 }
 
 impl Pending {
@@ -87,7 +85,6 @@ impl TriggeredFaults {
             stage: Stage::Waiting,
             is_held: holds_all || fault.trigger.whose == Some(Whose::Same),
             same: None,
-            ordered: None,
         };
         TriggeredFaults {
             pending: faults.iter().map(pending).collect(),
@@ -113,7 +110,7 @@ impl TriggeredFaults {
 
     pub(crate) fn begin(&mut self, now: u64) {
         self.began = Some(now);
-        for pending in self.pending.iter_mut().filter(|pending| pending.ordered.is_none()) {
+        for pending in &mut self.pending {
             let from = u64::try_from(pending.fault.from.as_nanos()).unwrap_or(u64::MAX);
             pending.from = now.saturating_add(from);
         }
@@ -143,22 +140,6 @@ impl TriggeredFaults {
     /// Lets no further event count.
     pub(crate) fn disarm(&mut self) {
         self.pending.iter_mut().for_each(|pending| pending.from = u64::MAX);
-    }
-
-    /// Replaces the triggered fault of an order.
-    pub(crate) fn set_ordered(&mut self, now: u64, ordered: Option<(Strike, CrashPoint)>) {
-        for pending in self.pending.iter_mut().filter(|pending| pending.ordered.is_some()) {
-            pending.stage = Stage::Over;
-        }
-        self.pending.extend(ordered.map(|(fault, point)| Pending {
-            fault,
-            from: now,
-            seen: 0,
-            stage: Stage::Waiting,
-            is_held: false,
-            same: None,
-            ordered: Some(point),
-        }));
     }
 
     /// Whether a triggered fault waits for an event of such a kind.
@@ -264,9 +245,6 @@ impl World {
         let Stage::Due(event, _) = std::mem::replace(&mut pending.stage, Stage::Over) else {
             return Ok(());
         };
-        if let Some(point) = pending.ordered.clone() {
-            return self.crash_as_ordered(&point);
-        }
         let fault = pending.fault.clone();
         let seen = pending.seen;
         let is_exposed =

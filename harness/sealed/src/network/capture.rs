@@ -14,7 +14,7 @@ use super::connection::{Part, Side};
 use crate::api::places::address;
 use crate::clock::{SECOND, WALL_START};
 use crate::events::Message;
-use crate::orders::Link;
+use crate::requests::Link;
 use crate::tracer::tables::Id;
 
 /// The header of a pcap file: times in nanoseconds, version 2.4, and packets that begin with IP.

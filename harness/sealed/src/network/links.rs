@@ -6,8 +6,9 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use crate::clock::SECOND;
-use crate::orders::{Counters, Link, LinkConditions, Probed, link_key};
-use crate::requests::{Measured, PacketCounters, PacketFaults};
+use crate::requests::{
+    Counters, Link, LinkConditions, Measured, PacketCounters, PacketFaults, Probed, link_key,
+};
 
 /// Latency of a link between two nodes, in nanoseconds.
 const LATENCY: std::ops::Range<u64> = 200_000..500_000;

@@ -14,8 +14,7 @@ use super::links::resend_delay;
 use super::options::Options;
 use super::{Event, Network, unix};
 use crate::clock::SECOND;
-use crate::orders::LinkConditions;
-use crate::requests::PacketFaults;
+use crate::requests::{LinkConditions, PacketFaults};
 use crate::tracer::tables::Id;
 
 /// Time after which Linux gives up a segment by default (`tcp_retries2`).

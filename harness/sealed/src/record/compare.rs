@@ -41,7 +41,6 @@ pub fn compare(before: &Path, now: &Path) -> io::Result<Option<Difference>> {
 ///
 /// # Errors
 /// Fails if a file cannot be read, or is no log.
-#[doc(hidden)]
 pub fn differ_only_in_memory_maps(before: &Path, now: &Path) -> io::Result<bool> {
     Ok(first_difference(before, now)?.is_some_and(|(_, is_only_maps)| is_only_maps))
 }

@@ -1,4 +1,4 @@
-//! Answers the orders of programs inside of the world.
+//! Answers the requests of programs inside of the world.
 
 use std::collections::btree_map::Entry;
 use std::ffi::OsString;
@@ -11,9 +11,8 @@ use crate::api::places::RUN;
 use crate::enclosure::node_machine::{NodeMachine, TMP};
 use crate::events::Kind;
 use crate::faults::triggered_faults::Occurrence;
-use crate::orders::{ANSWER_MAX, DiskOrder, NodeState, Order};
 use crate::ptrace::start::Program;
-use crate::requests::{PacketFaults, Request};
+use crate::requests::{ANSWER_MAX, DiskRequest, NodeState, Request};
 use crate::tracer::tables::{Id, Next, Wait};
 use crate::tracer::world::{Action, Trouble, World};
 
@@ -29,13 +28,10 @@ impl World {
         let mut request = vec![0; usize::try_from(call.rsi).unwrap_or(0).min(1 << 20)];
         tracee.read(call.rdi, &mut request)?;
         let obeyed = match serde_json::from_slice(&request) {
-            Ok(order) => Ok(self.obey(order)),
-            Err(_) => match serde_json::from_slice(&request) {
-                Ok(Request::NextStrike) if self.triggered_faults.lets_wait() => {
-                    return Ok(Action::Wait(Wait::TriggeredFault, u64::MAX));
-                }
-                request => request.map(|request| self.serve(request)),
-            },
+            Ok(Request::NextStrike) if self.triggered_faults.lets_wait() => {
+                return Ok(Action::Wait(Wait::TriggeredFault, u64::MAX));
+            }
+            request => request.map(|request| self.serve(request)),
         };
         let answer = match obeyed {
             Ok(obeyed) => match obeyed {
@@ -61,10 +57,10 @@ impl World {
         Ok(Action::Go(Next::Answer(answer.len() as i64)))
     }
 
-    fn obey(&mut self, order: Order) -> Result<Result<Value, String>, Trouble> {
-        let json = |value: serde_json::Result<Value>| value.map_err(|error| error.to_string());
-        Ok(match order {
-            Order::Start { node, program, arguments, log } => {
+    fn serve(&mut self, request: Request) -> Result<Result<Value, String>, Trouble> {
+        let now = self.clock.now;
+        let answer = match request {
+            Request::Start { node, program, arguments, log } => {
                 if node == 0 || self.nodes.get(&node).is_some_and(|node| node.main.is_some()) {
                     return Ok(Err(format!("n{node} is running already")));
                 }
@@ -80,75 +76,53 @@ impl World {
                 let prepared = self.prepare_machine(node, &mut program);
                 prepared.map_err(|source| WorldError::Start { what, source })?;
                 self.start_node(node, &program)?;
-                json(serde_json::to_value(self.state(node)))
+                serde_json::to_value(self.state(node))
             }
-            Order::Kill(node) => {
+            Request::Kill(node) => {
                 self.triggered_faults.take_over(node);
                 self.kill_node(node)?;
-                json(serde_json::to_value(self.state(node)))
+                serde_json::to_value(self.state(node))
             }
-            Order::Pause(node) | Order::Resume(node) => {
-                let is_pause = matches!(order, Order::Pause(_));
+            Request::Pause(node) | Request::Resume(node) => {
+                let is_pause = matches!(request, Request::Pause(_));
                 let is_down = self.triggered_faults.down.contains_key(&node);
                 if let Some(node) = self.nodes.get_mut(&node) {
                     node.is_paused = is_pause && (node.main.is_some() || is_down);
                 }
-                json(serde_json::to_value(self.state(node)))
+                serde_json::to_value(self.state(node))
             }
-            Order::Terminate(node) => {
+            Request::Terminate(node) => {
                 self.read_cpu_time(node);
                 self.triggered_faults.down.remove(&node);
                 let own = self.processes.iter().filter(|(_, process)| process.node == node);
                 for process in own.map(|(id, _)| *id).collect::<Vec<Id>>() {
                     self.send_signal(process, SIGTERM);
                 }
-                json(serde_json::to_value(self.state(node)))
+                serde_json::to_value(self.state(node))
             }
-            Order::State(node) => json(serde_json::to_value(self.state(node))),
-            Order::Cut(links) => {
+            Request::State(node) => serde_json::to_value(self.state(node)),
+            Request::Cut(links) => {
                 self.network.links.cut(links);
                 Ok(Value::Null)
             }
-            Order::Shape(conditions) => {
-                let plain = |(key, conditions)| (key, (conditions, PacketFaults::default()));
-                self.network.shape(self.clock.now, conditions.into_iter().map(plain).collect());
-                Ok(Value::Null)
-            }
-            Order::Probe { link, packets, size, spacing } => {
-                let packets = packets.min(PROBES_MAX);
-                let measured =
-                    self.network.links.probe(self.clock.now, link, packets, size, spacing);
-                json(serde_json::to_value(measured.probed))
-            }
-            Order::Counters => json(serde_json::to_value(self.network.links.counters)),
-            Order::SetClock { node, ahead, gains, strobe } => {
+            Request::Counters => serde_json::to_value(self.network.links.counters),
+            Request::SetClock { node, ahead, gains, strobe } => {
                 self.clock.create(node)?;
                 self.clock.set(node, ahead, gains, strobe);
                 Ok(Value::Null)
             }
-            Order::AwaitCrash(point) => {
-                self.await_crash(point);
-                Ok(Value::Null)
+            Request::Disk(..) if !self.options.has_disks => {
+                return Ok(Err("this simulation has no disks that can fail".to_owned()));
             }
-            Order::EndCrash => json(serde_json::to_value(self.end_crash())),
-            Order::Disk(..) if !self.options.has_disks => {
-                Err("this simulation has no disks that can fail".to_owned())
-            }
-            Order::Disk(node, order) => {
-                let heals = matches!(order, DiskOrder::SetConditions(..));
-                let answer = self.disks.obey(node, order, self.clock.now)?;
+            Request::Disk(node, request) => {
+                let heals = matches!(request, DiskRequest::SetConditions(..));
+                let answer = self.disks.answer(node, request, now)?;
                 if heals {
                     self.threads.wake_where(|wait| matches!(wait, Wait::Disk(of) if *of == node));
                     self.end_requests()?;
                 }
-                json(answer)
+                answer
             }
-        })
-    }
-
-    fn serve(&mut self, request: Request) -> Result<Result<Value, String>, Trouble> {
-        let now = self.clock.now;
-        let answer = match request {
             Request::PowerOff(node) => {
                 self.triggered_faults.take_over(node);
                 self.power_off(node)?;
@@ -174,7 +148,6 @@ impl World {
                 let packets = packets.min(PROBES_MAX);
                 serde_json::to_value(self.network.links.probe(now, link, packets, size, spacing))
             }
-            Request::Disk(node, request) => self.disks.answer(node, request)?,
             Request::Begin => {
                 self.triggered_faults.begin(now);
                 self.log_lengths.began = now;

@@ -33,7 +33,6 @@ use crate::events::PACKETS;
 use crate::faults::observing::Observing;
 use crate::faults::triggered_faults::TriggeredFaults;
 use crate::network::{Capture, Network};
-use crate::orders::Crashed;
 use crate::ptrace::start::{Program, start};
 use crate::ptrace::switches::real_time;
 use crate::ptrace::tracee::Tracee;
@@ -116,8 +115,6 @@ pub(crate) struct World {
     pub(crate) timers: Timers,
     pub(crate) disks: Disks,
     pub(crate) file_calls: FileCalls,
-    /// The counts since the order to await a crash.
-    pub(crate) awaited: Option<Crashed>,
     pub(crate) triggered_faults: TriggeredFaults,
     pub(crate) observing: Observing,
     pub(crate) meters: Meters,
@@ -194,7 +191,6 @@ impl World {
             timers: Timers::default(),
             disks: Disks::default(),
             file_calls: FileCalls::default(),
-            awaited: None,
             triggered_faults: TriggeredFaults::new(&setup.strikes, setup.holds_strikes)
                 .among(&setup.groups),
             observing: Observing::new(setup.observe.clone()),

@@ -10,7 +10,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use sealed::WorldOptions;
-use sealed::orders::{self, DiskOrder, NodeState, Order};
+use sealed::requests::{self, DiskRequest, NodeState, Request};
 use test_runner::Requirement::{Python, SealedWorld};
 use test_runner::Test;
 
@@ -40,19 +40,19 @@ fn main() {
 fn run_node(has_disk: bool, command: &[String]) {
     let folder = format!("{}/n1/disk/data", sealed::NODES);
     if has_disk {
-        orders::give::<()>(&Order::Disk(1, DiskOrder::Create)).expect("a disk");
+        requests::send::<()>(&Request::Disk(1, DiskRequest::Create)).expect("a disk");
     }
     fs::create_dir_all(&folder).expect("a new folder");
-    let start = Order::Start {
+    let start = Request::Start {
         node: 1,
         program: command[0].clone().into(),
         arguments: [command, &[folder]].concat(),
         log: format!("{}/seen", sealed::RUN).into(),
     };
-    let mut state = orders::give(&start).expect("a node");
+    let mut state = requests::send(&start).expect("a node");
     while let NodeState::Running { .. } = state {
         std::thread::sleep(Duration::from_secs(1));
-        state = orders::give(&Order::State(1)).expect("a state");
+        state = requests::send(&Request::State(1)).expect("a state");
     }
 }
 
@@ -72,7 +72,11 @@ fn compare(name: &str) {
     for (world, seed, has_disk) in WORLDS {
         let folder = folder.path().join(world);
         fs::create_dir(&folder).expect("a new folder");
-        let ended = sealed::run(options(folder.clone(), seed, has_disk, &command));
+        let ended = sealed::run_world(
+            options(folder.clone(), seed, has_disk, &command),
+            Default::default(),
+        )
+        .map(|outcome| outcome.ended);
         let seen = fs::read_to_string(folder.join("seen")).unwrap_or_default();
         let only = |text: &str, other: &str| -> String {
             let own = text.lines().filter(|line| !other.lines().any(|known| known == *line));

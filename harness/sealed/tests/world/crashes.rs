@@ -3,14 +3,14 @@
 
 #![expect(clippy::unwrap_used, clippy::print_stdout, reason = "the output is compared")]
 
-use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::thread;
 use std::time::Duration;
 
-use sealed::orders::{self, Crash, CrashPoint, Crashed, DiskOrder, Milestone, NodeState, Order};
+use sealed::requests::{self, DiskRequest, NodeState, Request};
+use sealed::triggers::{Effect, Strike};
 
 use crate::programs::{PORT, start};
 
@@ -39,9 +39,9 @@ pub(crate) fn data() -> String {
 }
 
 pub(crate) fn create_disk() {
-    let () = orders::give(&Order::Disk(1, DiskOrder::Create)).unwrap();
+    let () = requests::send(&Request::Disk(1, DiskRequest::Create)).unwrap();
     fs::create_dir(data()).unwrap();
-    let () = orders::give(&Order::Disk(1, DiskOrder::SyncAll)).unwrap();
+    let () = requests::send(&Request::Disk(1, DiskRequest::SyncAll)).unwrap();
 }
 
 fn connect() -> (TcpStream, u8) {
@@ -56,66 +56,62 @@ fn connect() -> (TcpStream, u8) {
     (socket, known[0])
 }
 
-/// Asks ten times, with a crash at this moment. Returns the numbers that were acknowledged and that
-/// the node knows afterwards.
-fn count(role: &str, milestone: Milestone, number: u64, is_after: bool, crash: Crash) -> (u8, u8) {
-    create_disk();
-    start(1, role);
-    let (mut socket, _) = connect();
-    // A node without power does not close its connections.
-    socket.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
-    let point = CrashPoint { node: 1, milestone, number, is_after, crash, nodes: vec![1] };
-    let () = orders::give(&Order::AwaitCrash(point)).unwrap();
-    let ask = |socket: &mut TcpStream| {
-        socket.write_all(b"?").and_then(|()| socket.read_exact(&mut [0])).is_ok()
-    };
-    let acknowledged = (0..10).take_while(|_| ask(&mut socket)).count();
-    let crashed: Crashed = orders::give(&Order::EndCrash).unwrap();
-    assert_eq!(crashed.time.is_some(), acknowledged < 10, "{crashed:?}");
-    let _: NodeState = orders::give(&Order::Kill(1)).unwrap();
-    start(1, role);
-    let (_, known) = connect();
-    let _: NodeState = orders::give(&Order::Kill(1)).unwrap();
-    let () = orders::give(&Order::Disk(1, DiskOrder::Remove)).unwrap();
-    println!("{role}: {acknowledged} acknowledged, {known} known, {crashed:?}");
-    (acknowledged as u8, known)
-}
-
-pub(crate) fn crash_points() {
-    use Milestone::{Answer, Sync};
-    for (is_after, milestone, expected) in [
-        (false, Sync, (4, 4)),
-        (true, Sync, (4, 5)),
-        (false, Answer, (4, 5)),
-        (true, Answer, (5, 5)),
-    ] {
-        let seen = count("careful", milestone, 5, is_after, Crash::PowerLoss);
-        assert_eq!(seen, expected, "{milestone:?}, {is_after}");
-    }
-    assert_eq!(count("careful", Sync, 11, true, Crash::PowerLoss), (10, 10));
+/// A node's role, a crash, and the numbers that were acknowledged and that the node knows afterwards.
+const CRASHES: [(&str, &str, Effect, (u8, u8)); 9] = [
+    ("careful", "one, before sync 5", Effect::PowerLoss, (4, 4)),
+    ("careful", "one, after sync 5", Effect::PowerLoss, (4, 5)),
+    ("careful", "one, before answer 5", Effect::PowerLoss, (4, 5)),
+    ("careful", "one, after answer 5", Effect::PowerLoss, (5, 5)),
+    ("careful", "one, after sync 11", Effect::PowerLoss, (10, 10)),
     // The defect shows at one of the moments only.
-    assert_eq!(count("hasty", Sync, 5, true, Crash::PowerLoss), (5, 5));
-    assert_eq!(count("hasty", Answer, 5, true, Crash::PowerLoss), (5, 4));
-    assert_eq!(count("hasty", Answer, 5, true, Crash::Kill), (5, 4));
-    assert_eq!(count("careful", Sync, 5, false, Crash::Kill), (4, 5));
+    ("hasty", "one, after sync 5", Effect::PowerLoss, (5, 5)),
+    ("hasty", "one, after answer 5", Effect::PowerLoss, (5, 4)),
+    ("hasty", "one, after answer 5", Effect::Kill, (5, 4)),
+    ("careful", "one, before sync 5", Effect::Kill, (4, 5)),
+];
+
+pub(crate) fn strike(trigger: &str, effect: Effect) -> Strike {
+    let trigger = trigger.parse().unwrap();
+    Strike { trigger, effect, from: Duration::ZERO, length: Duration::ZERO, seed: 0 }
 }
 
-pub(crate) fn crash_by_a_cut() {
-    create_disk();
-    start(1, "careful");
-    let (mut socket, _) = connect();
-    let (milestone, crash) = (Milestone::Answer, Crash::Cut(BTreeSet::from([(1, 0)])));
-    let point = CrashPoint { node: 1, milestone, number: 2, is_after: false, crash, nodes: vec![] };
-    let () = orders::give(&Order::AwaitCrash(point)).unwrap();
-    socket.set_read_timeout(Some(Duration::from_secs(1))).unwrap();
-    for is_first in [true, false] {
-        socket.write_all(b"?").unwrap();
-        assert_eq!(socket.read_exact(&mut [0]).is_ok(), is_first);
+/// The triggered faults of the program with this name. Each waits until [`arm`] names its index.
+pub(crate) fn strikes(program: &str) -> Vec<Strike> {
+    match program {
+        "crash-points" => CRASHES.map(|(_, trigger, effect, _)| strike(trigger, effect)).into(),
+        _ => Vec::new(),
     }
-    let () = orders::give(&Order::Cut([].into())).unwrap();
-    socket.set_read_timeout(Some(Duration::from_secs(9))).unwrap();
-    socket.read_exact(&mut [0]).unwrap();
-    let crashed: Crashed = orders::give(&Order::EndCrash).unwrap();
-    println!("{crashed:?}");
-    assert_eq!(crashed.passed[&1], [2, 2]);
+}
+
+pub(crate) fn arm(index: usize) {
+    let () = requests::send(&Request::Begin).unwrap();
+    let () = requests::send(&Request::ArmStrike { index, node: None }).unwrap();
+}
+
+/// Ends the wait for a triggered fault. Returns whether its event has come.
+pub(crate) fn has_fired(index: usize) -> bool {
+    !requests::send::<bool>(&Request::GiveUpStrike { index, reason: None }).unwrap()
+}
+
+/// Asks ten times, with each crash in turn.
+pub(crate) fn crash_points() {
+    for (index, (role, trigger, effect, expected)) in CRASHES.into_iter().enumerate() {
+        create_disk();
+        start(1, role);
+        let (mut socket, _) = connect();
+        // A node without power does not close its connections.
+        socket.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
+        arm(index);
+        let ask = |socket: &mut TcpStream| {
+            socket.write_all(b"?").and_then(|()| socket.read_exact(&mut [0])).is_ok()
+        };
+        let acknowledged = (0..10).take_while(|_| ask(&mut socket)).count() as u8;
+        assert_eq!(has_fired(index), acknowledged < 10, "{trigger}");
+        let _: NodeState = requests::send(&Request::Kill(1)).unwrap();
+        start(1, role);
+        let (_, known) = connect();
+        let _: NodeState = requests::send(&Request::Kill(1)).unwrap();
+        let () = requests::send(&Request::Disk(1, DiskRequest::Remove)).unwrap();
+        assert_eq!((acknowledged, known), expected, "{role}, {effect:?} {trigger}");
+    }
 }

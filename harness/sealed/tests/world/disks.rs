@@ -13,21 +13,21 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use disk::{DiskConditions, DiskCounters, PowerLoss, Syncs, Unsynced};
-use sealed::orders::{self, DiskOrder, Order};
+use sealed::requests::{self, DiskRequest, Request};
 use serde::de::DeserializeOwned;
 
-fn order<T: DeserializeOwned>(order: DiskOrder) -> T {
-    orders::give(&Order::Disk(1, order)).unwrap()
+fn order<T: DeserializeOwned>(order: DiskRequest) -> T {
+    requests::send(&Request::Disk(1, order)).unwrap()
 }
 
 /// Mounts the disk of node 1, and enters it.
 pub(crate) fn enter() {
-    let () = order(DiskOrder::Create);
+    let () = order(DiskRequest::Create);
     std::env::set_current_dir(format!("{}/n1/disk", sealed::NODES)).unwrap();
 }
 
 pub(crate) fn lose_power(unsynced: Unsynced) -> PowerLoss {
-    order(DiskOrder::LosePower(unsynced))
+    order(DiskRequest::LosePower(unsynced))
 }
 
 /// The files below the current folder, with their content.
@@ -136,7 +136,7 @@ pub(crate) fn torn_writes() {
 }
 
 pub(crate) fn set(conditions: DiskConditions) {
-    order(DiskOrder::SetConditions(conditions, 7))
+    order(DiskRequest::SetConditions(conditions, 7))
 }
 
 pub(crate) fn failing_disks() {
@@ -161,12 +161,12 @@ pub(crate) fn failing_disks() {
     assert!(synced.contains(&true) && synced.contains(&false));
     set(DiskConditions::NONE);
     File::create("new").unwrap();
-    let counters: DiskCounters = order(DiskOrder::Counters);
+    let counters: DiskCounters = order(DiskRequest::Counters);
     println!("{counters:?}");
     assert_eq!((counters.refused_full, counters.failed_writes), (3, 1));
     fs::create_dir("data").unwrap();
     fs::write("data/kept", "text").unwrap();
-    let () = order(DiskOrder::Remove);
+    let () = order(DiskRequest::Remove);
     let node = Path::new(sealed::NODES).join("n1");
     assert_eq!(fs::read_to_string(node.join("data/kept")).unwrap(), "text");
     assert!(!node.join("disk").exists());

@@ -136,7 +136,7 @@ fn a_changed_file_is_named(folder: &Path) {
 
 fn a_failed_world_keeps_its_logs(folder: &Path) {
     let script = "mkdir nodes/n1; echo last words > nodes/n1/log; sleep 1000000";
-    let error = sealed::run(options(folder, "run", script)).unwrap_err();
+    let error = sealed::run_world(options(folder, "run", script), Default::default()).unwrap_err();
     assert!(error.to_string().contains("did not end within"), "{error}");
     assert_eq!(fs::read_to_string(folder.join("run/nodes/n1/log")).unwrap(), "last words\n");
     assert!(fs::metadata(folder.join("run").join(sealed::CALLS)).unwrap().len() > 1_000);

@@ -96,6 +96,12 @@ fn world(
 ) -> Result<Ended, WorldError> {
     let mut setup = sealed::Setup::default();
     setup.has_clock_jitter = true;
+    setup.holds_strikes = true;
+    setup.strikes = match program {
+        [_, "program", name] => crashes::strikes(name),
+        [_, "server", ..] => servers::strikes(),
+        _ => Vec::new(),
+    };
     Ok(sealed::run_world(options(seed, folder, program, shows_output), setup)?.ended)
 }
 

@@ -9,8 +9,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use nix::sys::socket::{setsockopt, sockopt};
-use sealed::orders::{self, LinkConditions, NodeState, Order, link_key};
-use sealed::requests::{self, PacketCounters, PacketFaults, Request};
+use sealed::requests::{
+    self, LinkConditions, NodeState, PacketCounters, PacketFaults, Request, link_key,
+};
 
 use crate::programs::{PORT, start};
 
@@ -60,7 +61,7 @@ fn shape(change: impl FnOnce(&mut LinkConditions, &mut PacketFaults)) {
 }
 
 fn cut(links: &[(u16, u16)]) {
-    let () = orders::give(&Order::Cut(links.iter().copied().collect())).unwrap();
+    let () = requests::send(&Request::Cut(links.iter().copied().collect())).unwrap();
 }
 
 /// Sends the numbers up to 100, and returns those that come back.
@@ -146,7 +147,7 @@ pub(crate) fn loss_ends_with_its_fault() {
 pub(crate) fn silence_without_power() {
     start_echo();
     let killed = connect();
-    let _: NodeState = orders::give(&Order::Kill(1)).unwrap();
+    let _: NodeState = requests::send(&Request::Kill(1)).unwrap();
     assert_eq!(listen(&killed), Err(ErrorKind::UnexpectedEof), "the kernel closes it");
     start_echo();
     let [idle, writing, probing] = [(); 3].map(|()| connect());

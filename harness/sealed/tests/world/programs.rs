@@ -12,7 +12,7 @@ use std::sync::{Arc, Condvar, Mutex, mpsc};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-use sealed::orders::{self, NodeState, Order};
+use sealed::requests::{self, NodeState, Request};
 
 use crate::{crashes, disks, durability, networks, polls, schedules, spins};
 
@@ -58,7 +58,6 @@ pub(crate) const PROGRAMS: &[Program] = &[
     ("failing-aio", durability::failing_aio),
     ("syncs-take-time", durability::syncs_take_time),
     ("crash-points", crashes::crash_points),
-    ("crash-by-a-cut", crashes::crash_by_a_cut),
 ];
 
 pub(crate) fn run(name: &str) {
@@ -406,13 +405,13 @@ fn host_names() {
 pub(crate) const PORT: u16 = 4000;
 
 pub(crate) fn start(node: u16, role: &str) {
-    let order = Order::Start {
+    let order = Request::Start {
         node,
         program: std::env::current_exe().unwrap(),
         arguments: vec!["node".into(), "program".into(), format!("node-{role}")],
         log: format!("{}/{node}.log", sealed::NODES).into(),
     };
-    assert!(matches!(orders::give(&order).unwrap(), NodeState::Running { .. }));
+    assert!(matches!(requests::send(&order).unwrap(), NodeState::Running { .. }));
 }
 
 /// The program of a node.
@@ -452,21 +451,21 @@ fn nodes() {
     start(1, "counter");
     thread::sleep(Duration::from_millis(100));
     assert_eq!(ask(1, Duration::from_secs(1)).unwrap(), 0);
-    let paused: NodeState = orders::give(&Order::Pause(1)).unwrap();
+    let paused: NodeState = requests::send(&Request::Pause(1)).unwrap();
     assert!(matches!(paused, NodeState::Paused { .. }));
     assert!(ask(1, Duration::from_secs(1)).is_err(), "a paused node does not answer");
-    let _: NodeState = orders::give(&Order::Resume(1)).unwrap();
+    let _: NodeState = requests::send(&Request::Resume(1)).unwrap();
     assert_eq!(ask(1, Duration::from_secs(1)).unwrap(), 2, "the pause only delayed an answer");
-    let killed: NodeState = orders::give(&Order::Kill(1)).unwrap();
+    let killed: NodeState = requests::send(&Request::Kill(1)).unwrap();
     assert_eq!(killed, NodeState::Gone { status: Some(137) });
     assert!(ask(1, Duration::from_secs(1)).is_err(), "a killed node does not answer");
     start(1, "counter");
     thread::sleep(Duration::from_millis(100));
     assert_eq!(ask(1, Duration::from_secs(1)).unwrap(), 0, "it is another process");
-    let _: NodeState = orders::give(&Order::Terminate(1)).unwrap();
+    let _: NodeState = requests::send(&Request::Terminate(1)).unwrap();
     // Longer than any stall.
     thread::sleep(Duration::from_millis(100));
-    let state: NodeState = orders::give(&Order::State(1)).unwrap();
+    let state: NodeState = requests::send(&Request::State(1)).unwrap();
     assert_eq!(state, NodeState::Gone { status: Some(143) });
 }
 
@@ -475,14 +474,14 @@ fn cuts() {
     start(1, "counter");
     thread::sleep(Duration::from_millis(100));
     assert_eq!(ask(1, Duration::from_secs(1)).unwrap(), 0);
-    let () = orders::give(&Order::Cut([(0, 1)].into())).unwrap();
+    let () = requests::send(&Request::Cut([(0, 1)].into())).unwrap();
     let began = Instant::now();
     let late = ask(1, Duration::from_secs(2)).unwrap_err();
     assert_eq!(late.kind(), std::io::ErrorKind::TimedOut, "{late}");
     assert!(began.elapsed() >= Duration::from_secs(2));
-    let () = orders::give(&Order::Cut([].into())).unwrap();
+    let () = requests::send(&Request::Cut([].into())).unwrap();
     assert_eq!(ask(1, Duration::from_secs(9)).unwrap(), 1);
-    let counters: orders::Counters = orders::give(&Order::Counters).unwrap();
+    let counters: requests::Counters = requests::send(&Request::Counters).unwrap();
     println!("{counters:?}");
     assert!(counters.cut > 0);
 }

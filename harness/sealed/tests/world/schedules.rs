@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::thread;
 use std::time::Duration;
 
-use sealed::orders::{self, NodeState, Order};
+use sealed::requests::{self, NodeState, Request};
 
 use crate::programs::start;
 
@@ -35,6 +35,6 @@ pub(crate) fn racing() {
 pub(crate) fn races() {
     start(1, "racing");
     thread::sleep(Duration::from_secs(100));
-    let state: NodeState = orders::give(&Order::State(1)).unwrap();
+    let state: NodeState = requests::send(&Request::State(1)).unwrap();
     assert_eq!(state, NodeState::Gone { status: Some(1) }, "updates were lost");
 }

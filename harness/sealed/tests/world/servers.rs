@@ -9,10 +9,11 @@ use std::net::TcpStream;
 use std::thread;
 use std::time::Duration;
 
-use sealed::orders::{self, Crash, CrashPoint, Crashed, DiskOrder, Milestone, NodeState, Order};
+use sealed::requests::{self, DiskRequest, NodeState, Request};
+use sealed::triggers::{Effect, Strike};
 use test_runner::Requirement;
 
-use crate::crashes::{create_disk, data};
+use crate::crashes::{arm, create_disk, data, has_fired, strike};
 use crate::programs::PORT;
 
 /// A test of a server.
@@ -38,29 +39,29 @@ pub(crate) fn run(name: &str, path: &str) {
 const LAST: u64 = 60;
 
 /// A request, and the words before the number in its answer.
-type Request = (String, &'static str);
+type Question = (String, &'static str);
 
 /// A server, and the requests that it understands.
 struct Server {
     line: String,
-    prepare: Request,
-    add: fn(u64) -> Request,
-    count: Request,
+    prepare: Question,
+    add: fn(u64) -> Question,
+    count: Question,
 }
 
 fn start(line: &str) {
-    let order = Order::Start {
+    let order = Request::Start {
         node: 1,
         program: line.split(' ').next().unwrap().into(),
         arguments: line.split(' ').map(str::to_owned).collect(),
         log: format!("{}/server.log", sealed::NODES).into(),
     };
-    assert!(matches!(orders::give(&order).unwrap(), NodeState::Running { .. }));
+    assert!(matches!(requests::send(&order).unwrap(), NodeState::Running { .. }));
 }
 
 /// Sends a request on a connection of its own. Returns the number in the answer; none if the server
 /// does not answer like that.
-fn ask((request, before): &Request) -> Option<u64> {
+fn ask((request, before): &Question) -> Option<u64> {
     let mut socket = TcpStream::connect((sealed::address(1), PORT)).ok()?;
     socket.set_read_timeout(Some(Duration::from_secs(1))).unwrap();
     socket.write_all(request.as_bytes()).ok()?;
@@ -78,7 +79,7 @@ fn ask((request, before): &Request) -> Option<u64> {
 }
 
 /// Asks until the server has read its files.
-fn insist(request: &Request) -> u64 {
+fn insist(request: &Question) -> u64 {
     for _ in 0..300 {
         if let Some(answer) = ask(request) {
             return answer;
@@ -88,32 +89,28 @@ fn insist(request: &Request) -> u64 {
     panic!("{}", fs::read_to_string(format!("{}/server.log", sealed::NODES)).unwrap());
 }
 
+/// A power loss for each of the two servers that a case may start.
+pub(crate) fn strikes() -> Vec<Strike> {
+    vec![strike(&format!("one, after answer {LAST}"), Effect::PowerLoss); 2]
+}
+
 /// Returns the number of acknowledged additions, and of those that are left.
-fn count(server: &Server) -> (u64, u64) {
+fn count(index: usize, server: &Server) -> (u64, u64) {
     create_disk();
     start(&server.line);
     insist(&server.prepare);
-    let point = CrashPoint {
-        node: 1,
-        milestone: Milestone::Answer,
-        number: LAST,
-        is_after: true,
-        crash: Crash::PowerLoss,
-        nodes: vec![1],
-    };
-    let () = orders::give(&Order::AwaitCrash(point)).unwrap();
+    arm(index);
     let mut acknowledged = 0;
     while ask(&(server.add)(acknowledged)).is_some() {
         acknowledged += 1;
         thread::sleep(Duration::from_millis(70));
     }
-    let crashed: Crashed = orders::give(&Order::EndCrash).unwrap();
-    assert!(crashed.time.is_some(), "{crashed:?}");
+    assert!(has_fired(index));
     start(&server.line);
     let left = insist(&server.count);
-    let _: NodeState = orders::give(&Order::Kill(1)).unwrap();
-    let () = orders::give(&Order::Disk(1, DiskOrder::Remove)).unwrap();
-    println!("{}: {acknowledged} acknowledged, {left} left, {crashed:?}", server.line);
+    let _: NodeState = requests::send(&Request::Kill(1)).unwrap();
+    let () = requests::send(&Request::Disk(1, DiskRequest::Remove)).unwrap();
+    println!("{}: {acknowledged} acknowledged, {left} left", server.line);
     (acknowledged, left)
 }
 
@@ -128,8 +125,8 @@ fn redis(path: &str, sync: &str) -> Server {
 }
 
 fn redis_power_loss(path: &str) {
-    assert_eq!(count(&redis(path, "always")), (LAST, LAST));
-    let (acknowledged, left) = count(&redis(path, "everysec"));
+    assert_eq!(count(0, &redis(path, "always")), (LAST, LAST));
+    let (acknowledged, left) = count(1, &redis(path, "everysec"));
     assert!(acknowledged == LAST && (1..LAST).contains(&left), "{left} of {acknowledged} are left");
 }
 
@@ -143,12 +140,15 @@ fn nats_power_loss(path: &str) {
     let stream = r#"{"name":"s","subjects":["s"],"storage":"file","num_replicas":1}"#;
     // Answered with the number of messages, also if there is such a stream already.
     let create = (publish("$JS.API.STREAM.CREATE.s", stream), r#""messages":"#);
-    let (acknowledged, left) = count(&Server {
-        line: format!("{path} -js -sd {} -p {PORT}", data()),
-        prepare: create.clone(),
-        add: |_| (publish("s", "text"), r#""seq":"#),
-        count: create,
-    });
+    let (acknowledged, left) = count(
+        0,
+        &Server {
+            line: format!("{path} -js -sd {} -p {PORT}", data()),
+            prepare: create.clone(),
+            add: |_| (publish("s", "text"), r#""seq":"#),
+            count: create,
+        },
+    );
     assert!(acknowledged > 10 && left < acknowledged, "{left} of {acknowledged} are left");
 }
 
@@ -160,17 +160,20 @@ fn post(path: &str, body: &str) -> String {
 fn etcd_power_loss(path: &str) {
     let own = format!("http://{}:{PORT}", sealed::address(1));
     let all = post("range", r#"{"key":"AA==","range_end":"AA==","count_only":true}"#);
-    let (acknowledged, left) = count(&Server {
-        line: format!(
-            "{path} --data-dir {} --listen-client-urls {own} --advertise-client-urls {own}",
-            data()
-        ),
-        prepare: (post("put", r#"{"key":"AAAA"}"#), r#""revision":""#),
-        // Four digits are the text of three bytes.
-        add: |number| {
-            (post("put", &format!(r#"{{"key":"{:04}"}}"#, 1000 + number)), r#""revision":""#)
+    let (acknowledged, left) = count(
+        0,
+        &Server {
+            line: format!(
+                "{path} --data-dir {} --listen-client-urls {own} --advertise-client-urls {own}",
+                data()
+            ),
+            prepare: (post("put", r#"{"key":"AAAA"}"#), r#""revision":""#),
+            // Four digits are the text of three bytes.
+            add: |number| {
+                (post("put", &format!(r#"{{"key":"{:04}"}}"#, 1000 + number)), r#""revision":""#)
+            },
+            count: (all, r#""count":""#),
         },
-        count: (all, r#""count":""#),
-    });
+    );
     assert!(acknowledged > 10 && left > acknowledged, "{left} of {acknowledged} are left");
 }

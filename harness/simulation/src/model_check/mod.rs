@@ -37,8 +37,6 @@ mod prefix;
 mod scope;
 mod transitions;
 
-#[doc(hidden)]
-pub use crate::compat::model_check_command;
 pub use check::{Finding, Limits, ModelCheckReport, model_check};
 pub use cluster::Cluster;
 pub use command::ModelCheckCommand;

@@ -26,7 +26,6 @@ const SEEDS_OF_A_SEARCH: u64 = 1_000_000;
 
 /// Options of `explore`.
 #[derive(Debug, Args)]
-#[non_exhaustive]
 pub struct ExploreArgs {
     /// Seeds, such as `7` or `0..10`; each begins a search of its own
     #[arg(long, default_value = "0", value_parser = seeds)]

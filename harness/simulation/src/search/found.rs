@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use planted_bugs::Bug;
-use report::{files, shell};
+use report::files;
 
 use super::super::options::TraceMode;
 use super::super::plan::Plan;
@@ -57,7 +57,6 @@ impl Found {
     }
 
     /// The content of the file that [`Found::write`] writes.
-    #[doc(hidden)]
     pub fn plan_text(&self) -> String {
         self.plan.to_toml()
     }
@@ -74,7 +73,7 @@ impl Found {
             path = folder.join(format!("{name}-{number}.toml"));
         }
         files::write_atomically(&path, text.as_bytes())?;
-        let command = format!("explore --plan {}", shell::quoted(path.as_os_str()));
+        let command = format!("explore --plan {}", record::program::quoted(path.as_os_str()));
         Ok((path, command_with_bug(&command, self.bug)))
     }
 
@@ -84,7 +83,6 @@ impl Found {
     }
 
     /// A made-up violation. The plans of all examples have one seed, and differ in their length.
-    #[doc(hidden)]
     pub fn example(faults_ms: u16) -> Found {
         let (setup, rules, messages) = (systems::setup::SetupSpec::plain(), Vec::new(), Vec::new());
         let plan = Plan { format: 1, seed: 7, setup, faults_ms, think_ms: 50, rules, messages };

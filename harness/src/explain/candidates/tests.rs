@@ -64,7 +64,7 @@ fn the_violated_workload_is_tried_alone_first() {
     let smallest = minimise(start.clone(), &failure, &mut test);
     assert_eq!(test.asked[0], "only the workload lease");
     assert_eq!((smallest.workload.as_str(), smallest.vary_load), ("lease", false));
-    assert_eq!(minimise(start, &FailureHints::default(), &mut test).args.workload, "watch");
+    assert_eq!(minimise(start, &FailureHints::default(), &mut test).workload, "watch");
 }
 
 #[test]

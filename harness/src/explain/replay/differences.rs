@@ -97,7 +97,7 @@ mod tests {
     fn what_changed_is_told_and_what_did_not_too() {
         let run = fixtures::run(&["kill"]);
         let results = |checks, faults: &[FaultRecord]| {
-            analysis::analyze(&run, &fixtures::facts(), &fixtures::steady(), faults, checks)
+            analysis::analyze(None, &run, &fixtures::facts(), &fixtures::steady(), faults, checks)
         };
         let before_faults = [fixtures::fault("kill", FaultOutcome::Installed)];
         let mut now_faults = before_faults.clone();

@@ -33,7 +33,7 @@ pub(crate) struct ReplaySpec {
     /// The folder of the run
     pub(crate) run: PathBuf,
     /// Number of repetitions
-    #[arg(long = "runs", alias = "times", value_name = "RUNS", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    #[arg(long = "runs", value_name = "RUNS", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub(crate) runs: u32,
     /// The way in which its runs are made.
     #[command(flatten)]

@@ -103,7 +103,7 @@ pub struct ShrinkSpec {
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
     pub tries: u32,
     /// Number of runs that measure how often the result fails
-    #[arg(long = "runs", alias = "times", value_name = "RUNS", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    #[arg(long = "runs", value_name = "RUNS", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub runs: u32,
     /// File for the smallest scenario [default: RUN/shrunk.toml]
     #[arg(long, value_name = "FILE")]

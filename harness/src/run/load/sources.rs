@@ -46,7 +46,7 @@ pub(in crate::run) fn scheduler(
         // The client of a protocol serves `watch` and `revisions` with the same operations.
         let can_scan = description.protocol().is_some()
             && description.offered_workloads().iter().any(|it| it.name == REVISIONS.name);
-        generator.switch(FINAL_SCANS, can_scan && !spec.earlier_release);
+        generator.switch(FINAL_SCANS, can_scan);
         if spec.vary_load {
             let seed = stream(stream(run.seed, "variety"), part.workload.name);
             generator = variety::vary(generator, part.workload, effects.clone(), seed);

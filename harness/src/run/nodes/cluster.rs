@@ -126,8 +126,6 @@ pub struct Cluster {
     is_elsewhere: AtomicBool,
     /// Whether a fault has begun at an event.
     pub(in crate::run) had_triggered_fault: AtomicBool,
-    /// Whether it repeats a sealed run of an earlier release, and so makes no further system calls.
-    is_of_earlier_release: bool,
     /// Whether one node may hold the only copy of some data, so that its restart is like an outage of all.
     pub(in crate::run) may_have_single_copies: bool,
     /// Whether a node was restarted while all were down, until the load hears of it.
@@ -183,7 +181,6 @@ impl Cluster {
             moves: false,
             is_elsewhere: AtomicBool::new(false),
             had_triggered_fault: AtomicBool::new(false),
-            is_of_earlier_release: false,
             may_have_single_copies: false,
             had_outage: AtomicBool::new(false),
             interventions: Mutex::default(),
@@ -207,16 +204,9 @@ impl Cluster {
         let cluster = Cluster { disks, ..self };
         for (node, disk) in cluster.disks() {
             cluster.platform.process().attach_disk(node, disk);
-            if !cluster.is_of_earlier_release {
-                disk.measure_usage();
-            }
+            disk.measure_usage();
         }
         cluster
-    }
-
-    /// Repeats a sealed run of an earlier release. Must be called before [`Cluster::on_disks`].
-    pub(in crate::run) fn of_earlier_release(self, is_of_earlier_release: bool) -> Cluster {
-        Cluster { is_of_earlier_release, ..self }
     }
 
     /// The disks that can fail.
@@ -266,7 +256,7 @@ impl Cluster {
 
     /// Whether a tracer copies the output of the nodes, and so knows the time of each line.
     pub(in crate::run) fn has_traced_logs(&self) -> bool {
-        self.platform.name() == "sealed" && !self.is_of_earlier_release
+        self.platform.name() == "sealed"
     }
 
     /// All nodes, in ascending order.
@@ -450,9 +440,7 @@ impl Cluster {
                 || self.has_expected_end(node) && !self.has_finished(node))
         {
             tracing::info!("{node} ended in an expected way, and is started again");
-            if !self.is_of_earlier_release {
-                self.interventions.lock().push(std::time::Instant::now());
-            }
+            self.interventions.lock().push(std::time::Instant::now());
             if let Err(error) = self.restart(node) {
                 tracing::warn!("start {node}: {error}");
             }
@@ -506,7 +494,7 @@ impl Cluster {
             matches!(self.platform.process().state(*node), ProcessState::Gone { .. })
         };
         let may_have_lost_all = self.may_have_single_copies || self.nodes.iter().all(is_down);
-        if !self.is_of_earlier_release && may_have_lost_all {
+        if may_have_lost_all {
             self.had_outage.store(true, Ordering::Relaxed);
         }
         self.killed().insert(node);
@@ -538,7 +526,7 @@ impl Cluster {
 
     fn start_node(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
         let folder = self.folder(node);
-        let has_tmp = self.platform.process().gives_own_tmp() && !self.is_of_earlier_release;
+        let has_tmp = self.platform.process().gives_own_tmp();
         let innermost = if has_tmp { own_tmp(&self.log(node)) } else { folder.clone() };
         std::fs::create_dir_all(&innermost).map_err(|source| PlatformError::Os {
             what: format!("create {}", innermost.display()),
@@ -586,7 +574,7 @@ impl Cluster {
         if let Some(disk) = disk {
             disk.begin_phase(Usage::AtStart);
         }
-        if !self.is_of_earlier_release && self.log_starts.lock().contains_key(&node) {
+        if self.log_starts.lock().contains_key(&node) {
             self.note_end(node, self.platform.process().state(node));
         }
         let offset = self.log_length(node);

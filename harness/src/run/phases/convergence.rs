@@ -89,9 +89,6 @@ pub(super) async fn wait(
 /// The pauses before the rounds of reads, which add up to the recovery limit. A run with `--settle` has
 /// had its time, and makes the same rounds without pauses.
 fn pauses(options: &ResolvedRun) -> Vec<Duration> {
-    if options.spec.earlier_release {
-        return Vec::new();
-    }
     let mut pauses = vec![Duration::ZERO];
     let mut left = options.recovery_limit();
     let mut pause = FIRST_PAUSE;

@@ -206,9 +206,7 @@ pub(crate) async fn record(
     if description.has_own_load() {
         dispatcher.leave_operations_open();
     }
-    if !spec.earlier_release {
-        dispatcher.read_first_after_outages(cluster.clone());
-    }
+    dispatcher.read_first_after_outages(cluster.clone());
     dispatcher.end_load_with(options.ending().map(|ending| timed(&options.plan[..ending]).len()));
     let mut facts = RunFacts {
         recovery_limit: options.spec.recovery_limit.as_nanos() as u64,
@@ -423,7 +421,7 @@ pub(crate) async fn record(
             facts.harness_failures.push(format!("cannot record the times of logs: {error}"))
         }
     }
-    if description.external.is_none() && !spec.earlier_release && !spec.rate_probe {
+    if description.external.is_none() && !spec.rate_probe {
         let timeline = Timeline { folder: &run_folder.path(), began, faults: &dispatched.faults };
         node_checks.extend(cluster.check_agreement(&timeline));
     }

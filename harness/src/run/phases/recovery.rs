@@ -86,9 +86,7 @@ pub(in crate::run) async fn measure(
     recovery: &mut Recovery,
 ) -> Result<(), RunnerError> {
     let began = Instant::now();
-    if !options.spec.earlier_release {
-        system.abandon_probes();
-    }
+    system.abandon_probes();
     let limit = options.spec.recovery_limit.saturating_sub(waited);
     recovery.failures.extend(after_heal(system, cluster, options, limit).await);
     probe(system, cluster, options, limit, recovery).await;
@@ -116,7 +114,7 @@ pub(in crate::run) async fn measure(
         if time > options.spec.recovery_limit {
             recovery.limit = options.recovery_limit();
         }
-    } else if faults.is_some() && !options.spec.earlier_release {
+    } else if faults.is_some() {
         let left = options.recovery_limit().saturating_sub(time);
         probe_survivors(cluster, dispatcher, options, left, recovery).await?;
     }

@@ -90,8 +90,8 @@ impl ResolvedRun {
         let has_faults = !self.faults.is_empty() || !self.plan.is_empty();
         let services = system.services(spec.nodes);
         let served = services.iter().filter(|it| it.is_served).flat_map(|it| &it.nodes).count();
-        // The probe only looks for violations, and a run of an earlier release must repeat exactly.
-        let is_full = !spec.rate_probe && !spec.earlier_release;
+        // The probe only looks for violations.
+        let is_full = !spec.rate_probe;
         let has_operations = self.parts.iter().any(|part| !part.workload.required.is_empty());
         let has_durability = self.parts.iter().any(|part| ObjectKind::of(part.workload).is_some());
         let table = [

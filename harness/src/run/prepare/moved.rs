@@ -11,9 +11,7 @@ use crate::scenario::{self, Options, Scenario};
 
 /// The same run with the paths that the files of its scenario have now.
 pub(crate) fn followed(spec: RunSpec) -> RunSpec {
-    // The paths of the machine are inputs of such a run, and so is every further system call.
-    let path = spec.scenario.clone().filter(|_| !spec.earlier_release);
-    let read = path.and_then(|path| Some((Scenario::read(&path).ok()?, path)));
+    let read = spec.scenario.clone().and_then(|path| Some((Scenario::read(&path).ok()?, path)));
     match read {
         Some((scenario, path)) => followed_from(spec, &scenario.options, &path),
         None => spec,

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-pub(crate) use report::shell::{PROGRAM, quoted};
+pub(crate) use record::program::{VARIABLE as PROGRAM, quoted};
 
 /// A variable that turns a program with `embed!` into the harness.
 pub(crate) const EMBEDDED: &str = "BREAKWATER_EMBEDDED";

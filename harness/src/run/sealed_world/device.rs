@@ -6,7 +6,6 @@ use platform::disk::{
     Device, Disk, DiskConditions, DiskCounters, DiskModel, LossReport, PowerLoss, Unsynced,
 };
 use platform::{NodeId, PlatformError};
-use sealed::orders::DiskOrder;
 use sealed::requests::{DiskRequest, Request, send};
 
 use super::platform::send_disk_request;
@@ -20,7 +19,7 @@ pub(super) struct SealedDevice {
 impl SealedDevice {
     /// Creates the disk of a node in its folder.
     pub(super) fn create(node: NodeId, folder: &Path) -> Result<Disk, PlatformError> {
-        let () = send_disk_request(node, DiskOrder::Create)?;
+        let () = send_disk_request(node, DiskRequest::Create)?;
         Disk::on(folder, Box::new(SealedDevice { node, root: folder.join("disk") }))
     }
 }
@@ -36,7 +35,7 @@ impl Device for SealedDevice {
     }
 
     fn check_mounted(&self) -> Result<(), PlatformError> {
-        send_disk_request::<DiskCounters>(self.node, DiskOrder::Counters).map(drop)
+        send_disk_request::<DiskCounters>(self.node, DiskRequest::Counters).map(drop)
     }
 
     fn content(&self) -> PathBuf {
@@ -45,15 +44,15 @@ impl Device for SealedDevice {
 
     fn set_conditions(&self, conditions: DiskConditions, seed: u64) {
         // The probe of the fault notices if they are not in force.
-        let _ = send_disk_request::<()>(self.node, DiskOrder::SetConditions(conditions, seed));
+        let _ = send_disk_request::<()>(self.node, DiskRequest::SetConditions(conditions, seed));
     }
 
     fn counters(&self) -> DiskCounters {
-        send_disk_request(self.node, DiskOrder::Counters).unwrap_or_default()
+        send_disk_request(self.node, DiskRequest::Counters).unwrap_or_default()
     }
 
     fn sync_all(&self) {
-        let _ = send_disk_request::<()>(self.node, DiskOrder::SyncAll);
+        let _ = send_disk_request::<()>(self.node, DiskRequest::SyncAll);
     }
 
     fn changes(&self) -> Option<u64> {
@@ -61,7 +60,7 @@ impl Device for SealedDevice {
     }
 
     fn lose_power(&self, unsynced: Unsynced) -> Result<PowerLoss, PlatformError> {
-        send_disk_request(self.node, DiskOrder::LosePower(unsynced))
+        send_disk_request(self.node, DiskRequest::LosePower(unsynced))
     }
 
     fn last_loss(&self) -> Option<LossReport> {
@@ -74,6 +73,6 @@ impl Device for SealedDevice {
     }
 
     fn remove(&self) -> Result<(), PlatformError> {
-        send_disk_request(self.node, DiskOrder::Remove)
+        send_disk_request(self.node, DiskRequest::Remove)
     }
 }

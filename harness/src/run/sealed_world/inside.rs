@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use report::exit_code::Tally;
-use sealed::orders::{self, Counters, Order};
+use sealed::requests::{self, Counters, Request};
 
 use super::platform::Sealed;
 
@@ -15,7 +15,7 @@ use crate::run::{self, ChosenPlatform, RunError};
 
 /// Whether this process runs in a sealed world.
 pub(crate) fn is_inside() -> bool {
-    orders::give::<Counters>(&Order::Counters).is_ok()
+    requests::send::<Counters>(&Request::Counters).is_ok()
 }
 
 /// Makes the run, and leaves what was recorded in its folder.
@@ -35,10 +35,7 @@ fn platform_inside(options: &ResolvedRun) -> ChosenPlatform {
         let _ = std::fs::remove_file(format!("{}/{}", sealed::RUN, super::outside::TRANSLATION));
     }
     ChosenPlatform {
-        platform: Arc::new(Sealed::new(
-            options.description().hosts().cloned(),
-            options.spec.earlier_release,
-        )),
+        platform: Arc::new(Sealed::new(options.description().hosts().cloned())),
         why: String::new(),
         namespaces: None,
     }

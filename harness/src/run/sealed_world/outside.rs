@@ -137,9 +137,7 @@ fn trace(options: &ResolvedRun) -> anyhow::Result<Option<Traced>> {
         search_path::needed(&options.description().program_names(), &path)
     });
     let spec = &options.spec;
-    let fixed =
-        (!options.spec.earlier_release).then(|| places::of(options.spec.adapter.as_deref()));
-    let places = fixed.clone().unwrap_or_default();
+    let places = places::of(spec.adapter.as_deref());
     let given = [&spec.adapter, &spec.programs, &spec.upgrade_to].into_iter().flatten();
     refusals::check_visible(
         given.map(AsRef::as_ref).chain(folders.split(':').map(Path::new)),
@@ -153,7 +151,7 @@ fn trace(options: &ResolvedRun) -> anyhow::Result<Option<Traced>> {
     let folder = run_folder.path();
 
     let world = world_options(options, &folder, &places, &folders)?;
-    let setup = setup(options, fixed.clone())?;
+    let setup = setup(options, Some(places.clone()))?;
     let mut inside = Scenario::read(&folder.join("scenario.toml"))?;
     if !options.spec.episodes && !inside.steps.iter().any(Step::is_dependent) {
         inside.steps.retain(|step| !step.is_at_event());
@@ -199,7 +197,7 @@ fn trace(options: &ResolvedRun) -> anyhow::Result<Option<Traced>> {
         files: outcome.files,
         limits: limits.clone(),
         refused,
-        places: fixed,
+        places: Some(places),
         user: Some(nix::unistd::getuid().as_raw()),
         open_files: Some(resources::limits::files_in_world()?),
     };
@@ -291,10 +289,8 @@ fn setup(options: &ResolvedRun, places: Option<FixedPlaces>) -> anyhow::Result<S
     if description.has_services() {
         setup.groups = groups(&description.services(options.spec.nodes));
     }
-    if !options.spec.earlier_release {
-        setup.own_machines = Some(prepare_tmp);
-        setup.has_clock_jitter = true;
-    }
+    setup.own_machines = Some(prepare_tmp);
+    setup.has_clock_jitter = true;
     Ok(setup)
 }
 

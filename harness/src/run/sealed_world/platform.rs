@@ -15,8 +15,9 @@ use platform::{
     ProcessControl, ProcessState, SetClock, SignalledChild, TcpCounters, find_program, own_process,
     real_time,
 };
-use sealed::orders::{self, Counters, DiskOrder, NodeState, Order};
-use sealed::requests::{self, Measured, PacketCounters, PacketFaults, Request};
+use sealed::requests::{
+    self, Counters, DiskRequest, Measured, NodeState, PacketCounters, PacketFaults, Request,
+};
 use serde::de::DeserializeOwned;
 
 use super::device::SealedDevice;
@@ -53,17 +54,16 @@ pub(super) struct Sealed {
     /// None for the usual ones.
     hosts: Option<Hosts>,
     stop_signals: Mutex<BTreeMap<NodeId, i32>>,
-    is_of_earlier_release: bool,
 }
 
 impl Sealed {
-    pub(super) fn new(hosts: Option<Hosts>, is_of_earlier_release: bool) -> Sealed {
-        Sealed { hosts, is_of_earlier_release, ..Sealed::default() }
+    pub(super) fn new(hosts: Option<Hosts>) -> Sealed {
+        Sealed { hosts, ..Sealed::default() }
     }
 }
 
 fn give<T: DeserializeOwned>(order: &Order) -> Result<T, PlatformError> {
-    orders::give(order).map_err(|error| PlatformError::Unsupported(error.to_string()))
+    requests::send(order).map_err(|error| PlatformError::Unsupported(error.to_string()))
 }
 
 fn send<T: DeserializeOwned>(request: &Request) -> Result<T, PlatformError> {
@@ -116,9 +116,9 @@ impl Platform for Sealed {
 /// Sends a request about the disk of a node.
 pub(super) fn send_disk_request<T: DeserializeOwned>(
     node: NodeId,
-    request: DiskOrder,
+    request: DiskRequest,
 ) -> Result<T, PlatformError> {
-    give(&Order::Disk(node.0, request))
+    give(&Request::Disk(node.0, request))
 }
 
 impl ProcessControl for Sealed {
@@ -138,11 +138,11 @@ impl ProcessControl for Sealed {
         let arguments =
             arguments.map_err(|argument| unsupported(format!("{argument:?} is not UTF-8")))?;
         let log = command.log.clone();
-        give(&Order::Start { node: node.0, program, arguments, log }).map(state)
+        give(&Request::Start { node: node.0, program, arguments, log }).map(state)
     }
 
     fn kill(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
-        give(&Order::Kill(node.0)).map(state)
+        give(&Request::Kill(node.0)).map(state)
     }
 
     fn power_off(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
@@ -159,24 +159,23 @@ impl ProcessControl for Sealed {
     }
 
     fn pause(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
-        give(&Order::Pause(node.0)).map(state)
+        give(&Request::Pause(node.0)).map(state)
     }
 
     fn resume(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
-        give(&Order::Resume(node.0)).map(state)
+        give(&Request::Resume(node.0)).map(state)
     }
 
     fn terminate(&self, node: NodeId, timeout: Duration) -> Result<ProcessState, PlatformError> {
         let signal = self.stop_signals.lock().get(&node).copied();
         let mut now = state(match signal {
             Some(signal) => send(&Request::Stop { node: node.0, signal })?,
-            None => give(&Order::Terminate(node.0))?,
+            None => give(&Request::Terminate(node.0))?,
         });
         let mut waited = Duration::ZERO;
         while waited < timeout && matches!(now, ProcessState::Running { .. }) {
             let backoff = (waited / BACKOFF_DIVISOR).min(timeout - waited);
-            let pause =
-                if self.is_of_earlier_release { LOOK_AGAIN } else { backoff.max(LOOK_AGAIN) };
+            let pause = backoff.max(LOOK_AGAIN);
             std::thread::sleep(pause);
             waited += pause;
             now = self.state(node);
@@ -202,7 +201,7 @@ impl ProcessControl for Sealed {
     }
 
     fn state(&self, node: NodeId) -> ProcessState {
-        give(&Order::State(node.0)).map_or(ProcessState::Gone { status: None }, state)
+        give(&Request::State(node.0)).map_or(ProcessState::Gone { status: None }, state)
     }
 }
 
@@ -226,7 +225,7 @@ impl Fabric for Sealed {
     }
 
     fn cut(&self, links: &BTreeSet<Link>) -> Result<(), PlatformError> {
-        give(&Order::Cut(links.iter().map(|(from, to)| (from.0, to.0)).collect()))
+        give(&Request::Cut(links.iter().map(|(from, to)| (from.0, to.0)).collect()))
     }
 
     fn probe(&self, links: &[Link], _: Duration) -> Result<Vec<ProbeResult>, PlatformError> {
@@ -246,7 +245,7 @@ impl Fabric for Sealed {
     }
 
     fn dropped(&self) -> Option<u64> {
-        give(&Order::Counters).ok().map(|counters: Counters| counters.cut)
+        give(&Request::Counters).ok().map(|counters: Counters| counters.cut)
     }
 
     fn shape(
@@ -277,7 +276,7 @@ impl Fabric for Sealed {
     }
 
     fn carried(&self) -> LinkCounters {
-        let counters: Counters = give(&Order::Counters).unwrap_or_default();
+        let counters: Counters = give(&Request::Counters).unwrap_or_default();
         let packets: PacketCounters = send(&Request::PacketCounters).unwrap_or_default();
         LinkCounters {
             packets: counters.shaped,
@@ -323,7 +322,7 @@ impl Fabric for Sealed {
 impl Clocks for Sealed {
     fn set(&self, node: NodeId, setting: ClockSetting) -> Result<SetClock, PlatformError> {
         let set = SetClock { setting, since: real_time() };
-        give::<()>(&Order::SetClock {
+        give::<()>(&Request::SetClock {
             node: node.0,
             ahead: setting.offset,
             // A millionth of a second is 1000 ns.

@@ -5,7 +5,7 @@
 //!                               setters ──────┘
 //! ```
 //!
-//! A new option is a field here and a row in `options.rs`.
+//! A new option is a field in `args.rs` and a row in `options.rs`.
 
 pub(crate) mod adapter_options;
 mod args;
@@ -13,217 +13,17 @@ mod options;
 mod text;
 mod value;
 
-use std::ops::{Deref, DerefMut};
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use clap::{Args, CommandFactory, Parser, ValueEnum};
-use platform::disk::DiskModel;
-use report::figures::Limit;
-use sealed::halt::Halt;
+use clap::{Args, CommandFactory, Parser};
 
-pub use self::args::{RunArgs, World};
+pub(crate) use self::args::{Breakage, SpareClients};
+pub use self::args::{Ending, FinalReads, FirstStart, RunSpec, World};
 pub(crate) use self::value::limit;
-use super::sealed_world::{Observation, search_path};
 use crate::scenario::{Scenario, Step};
-use crate::usage::{BadUsage, duration};
-
-/// The last fault of a run.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
-#[non_exhaustive]
-pub enum Ending {
-    /// No final fault.
-    #[default]
-    None,
-    /// All nodes are killed, and started again.
-    Restart,
-    /// All nodes lose their power, and are started again.
-    PowerLoss,
-}
-
-/// The state of the disks when a run begins.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
-#[non_exhaustive]
-pub enum FirstStart {
-    /// They are durable, as in a cluster that was set up long ago.
-    #[default]
-    Synced,
-    /// A power loss takes those that the nodes have not synced.
-    Unsynced,
-}
-
-/// The leaders under which the last operations run.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
-#[non_exhaustive]
-pub enum FinalReads {
-    /// Only the leader at the end of the run.
-    #[default]
-    Once,
-    /// Each node in turn; needs the admin command `transfer`.
-    EachLeader,
-}
-
-/// The way in which a negative control breaks its cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Breakage {
-    /// All nodes are killed.
-    Outage,
-    /// All nodes are killed, and start again without their data.
-    Loss,
-}
-
-/// Whether clients have spares.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
-pub(crate) enum SpareClients {
-    /// Where the workload and the other options allow them.
-    #[default]
-    Auto,
-    /// Never, as in the runs of release 801ad8fc and earlier.
-    None,
-}
-
-/// The specification of a run, with a setter for each option of the command line.
-///
-/// Its serialised form is a map from the long names of options to their values; a missing option has
-/// its default.
-#[derive(Debug, Clone, PartialEq, Args)]
-#[must_use]
-pub struct RunSpec {
-    #[doc(hidden)]
-    #[command(flatten)]
-    pub args: RunArgs,
-    /// Time without operations before the final reads, in which an eventually consistent system can
-    /// converge
-    #[arg(long, value_parser = duration, value_name = "TIME")]
-    pub settle: Option<Duration>,
-    /// Leave this time at the start of the load out of latency, availability, throughput and costs
-    #[arg(long, value_parser = duration, value_name = "TIME")]
-    pub(crate) warm_up: Option<Duration>,
-    /// What a power loss may do to changes that were not synced: `ext4` (the default) is like ext4
-    /// with its default options, `posix` has all that POSIX allows
-    #[arg(long, value_name = "MODEL")]
-    pub disk_model: Option<DiskModel>,
-    /// Whether the writes that the nodes made before the run began are durable
-    #[arg(long, value_enum, default_value_t, value_name = "STATE")]
-    pub first_start: FirstStart,
-    /// Folders with programs, separated by colons. A simulated run searches them before the usual ones;
-    /// by default they are those of your PATH with a program that the adapter file names
-    #[arg(long, value_parser = search_path::parse, value_name = "FOLDERS")]
-    pub search_path: Option<String>,
-    /// A further fault, such as '3s for 1s: kill n2'; may be repeated
-    ///
-    /// In a simulated run it can wait for an event: '3s for 1s: kill one, after rename: *.snap'.
-    #[arg(long = "step", value_name = "STEP")]
-    pub steps: Vec<Step>,
-    /// For each step that waits for an event, the time at which it fired in an earlier run, separated by
-    /// commas. If the event never comes, the fault fires at another event near that time, and the run
-    /// says so
-    #[arg(long, value_name = "TIMES")]
-    pub near: Option<String>,
-    /// Let the cluster recover between faults, so that no later one can cure a stuck node
-    ///
-    /// Faults that overlap or are less than 500 ms apart form an episode; see docs/reference/faults.md.
-    #[arg(long)]
-    pub episodes: bool,
-    /// Like --episodes, but postpone an episode until the cluster has recovered, instead of skipping it
-    ///
-    /// All later steps and the end of the run move by the same time.
-    #[arg(long)]
-    pub await_recovery: bool,
-    /// Let each step last until the system has reacted, and begin when it has recovered
-    ///
-    /// A run without --interval sets this for its random faults; see docs/reference/faults.md.
-    #[arg(long, hide = true)]
-    pub(crate) paced: bool,
-    /// Whether extra clients take over from clients that hang
-    #[arg(long, hide = true, value_enum, default_value_t)]
-    pub(crate) spares: SpareClients,
-    /// End the load at this time, without changing anything before it
-    #[arg(long, hide = true, value_parser = crate::usage::duration)]
-    pub(crate) stop_at: Option<Duration>,
-    /// End the run when a node panics or exits, without waiting for a recovery
-    #[arg(long, hide = true)]
-    pub(crate) stop_at_crash: bool,
-
-    /// Only measure the rate that the system serves, on keys that no other run uses
-    #[arg(long, hide = true)]
-    pub(crate) rate_probe: bool,
-
-    /// End as a negative control: break the cluster, and expect the test to notice
-    #[arg(long, hide = true, value_enum)]
-    pub(crate) control: Option<Breakage>,
-    /// Checks that may stay unknown, separated by commas, such as cluster; the result names them
-    #[arg(long, value_name = "NAMES", value_parser = super::prepare::checklist::parse_waivers)]
-    pub waive: Option<String>,
-
-    /// Whether neither the command line nor a file that it names gives the rate.
-    #[arg(skip)]
-    pub(crate) lacks_rate: bool,
-
-    /// The recovery limit of a cluster that has no leader at --recovery-limit
-    #[arg(long, hide = true, value_parser = crate::usage::duration)]
-    pub(crate) election_limit: Option<Duration>,
-    /// The time between two samples of the roles, for a system whose leaders change quickly
-    #[arg(long, hide = true, value_parser = crate::usage::duration)]
-    pub(crate) role_interval: Option<Duration>,
-    /// End with a fault of all nodes, which reveals damage on disk that in-memory state has hidden
-    #[arg(long, value_enum, default_value_t)]
-    pub ending: Ending,
-    /// The leaders under which the final reads run
-    #[arg(long, value_enum, default_value_t, value_name = "LEADERS")]
-    pub final_reads: FinalReads,
-    /// Compare the replicas during the run too, before a snapshot can repair a difference
-    #[arg(long, value_parser = duration, value_name = "TIME")]
-    pub compare_every: Option<Duration>,
-    /// Number of nodes, from the last one, whose clients only read
-    #[arg(long, default_value_t = 0, value_name = "NUMBER")]
-    pub read_only_nodes: u16,
-    /// Operations that the clients leave out, separated by commas, such as cas
-    #[arg(long, value_name = "NAMES")]
-    pub without_operations: Option<String>,
-    /// Optional operations that the clients run with every seed, such as compact; see `list workloads`
-    #[arg(long, value_name = "NAMES")]
-    pub with_operations: Option<String>,
-
-    /// Use a random mix of operations, with random sizes
-    #[arg(long)]
-    pub vary_load: bool,
-    /// Concentrate the load on the faults: little between them, and bursts as they begin and heal
-    #[arg(long)]
-    pub bursts: bool,
-    /// A threshold for a metric, such as 'failover under 2s'; may be repeated
-    ///
-    /// A missed limit makes the run invalid. Further examples: 'quiet p99 under 50ms', 'write
-    /// availability over 90%', 'recovery after kill under 5s'; see docs/reference/figures.md.
-    #[arg(long = "limit", value_parser = value::limit, value_name = "LIMIT")]
-    pub limits: Vec<Limit>,
-    /// Repeat a simulated run of an earlier release: leave out newer work, whose system calls would move
-    /// all times
-    #[arg(long, hide = true)]
-    pub(crate) earlier_release: bool,
-    /// The records that a simulated run makes, as `hunt`, `trace` and `why` ask for them
-    #[arg(long, hide = true, value_parser = |text: &str| serde_json::from_str::<Observation>(text))]
-    pub(crate) observe: Option<Observation>,
-    /// The place at which a simulated run halts, as `debug` gives it
-    #[arg(long, hide = true, value_parser = |text: &str| serde_json::from_str::<Halt>(text))]
-    pub(crate) halt: Option<Halt>,
-}
-
-/// All options read as fields of the specification, whichever struct holds them.
-impl Deref for RunSpec {
-    type Target = RunArgs;
-
-    fn deref(&self) -> &RunArgs {
-        &self.args
-    }
-}
-
-impl DerefMut for RunSpec {
-    fn deref_mut(&mut self) -> &mut RunArgs {
-        &mut self.args
-    }
-}
+use crate::usage::BadUsage;
 
 // Not derived, because these settings would reach every command that includes the options.
 impl CommandFactory for RunSpec {

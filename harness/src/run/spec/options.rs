@@ -128,7 +128,6 @@ options! {
     "fabric" fabric: pub fn fabric(FabricChoice);
     "hold" hold: pub fn hold(bool);
 
-    "earlier-release" earlier_release: pub(crate) fn earlier_release(bool);
     "paced" paced: pub(crate) fn paced(bool);
     "spares" spares: pub(crate) fn spares(SpareClients);
     "stop-at" stop_at: pub(crate) fn stop_at(Duration);

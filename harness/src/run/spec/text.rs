@@ -98,7 +98,7 @@ impl RunSpec {
         let files = [("--scenario", &self.scenario), ("--adapter", &self.adapter)];
         let files = files.into_iter().filter_map(|(name, path)| Some([name.into(), path.clone()?]));
         let mut base = RunSpec::from_words(files.flatten())?;
-        base.adapter = scenario.and_then(|scenario| scenario.args.adapter);
+        base.adapter = scenario.and_then(|scenario| scenario.adapter);
         if base.scenario.take().is_some() {
             // The scenario replaces them.
             base.faults.clone_from(&self.faults);
@@ -157,10 +157,7 @@ impl RunSpec {
 impl Serialize for RunSpec {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         // A value that no command line can carry would be changed on its way.
-        let alone = RunSpec {
-            args: super::RunArgs { scenario: None, ..self.args.clone() },
-            ..self.clone()
-        };
+        let alone = RunSpec { scenario: None, ..self.clone() };
         alone.arguments().map_err(serde::ser::Error::custom)?;
         let is_kept = |(name, value): &(&str, Value)| {
             !value.is_null()
@@ -175,7 +172,9 @@ impl Serialize for RunSpec {
 impl<'de> Deserialize<'de> for RunSpec {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<RunSpec, D::Error> {
         let mut arguments: Vec<OsString> = Vec::new();
-        for (name, value) in BTreeMap::<String, Value>::deserialize(deserializer)? {
+        let mut options = BTreeMap::<String, Value>::deserialize(deserializer)?;
+        options.remove(scenario::RETIRED);
+        for (name, value) in options {
             let values = match value {
                 Value::Array(values) => values,
                 value => vec![value],
@@ -207,7 +206,7 @@ mod tests {
         --concurrency=4 --keys=2 --read-only-nodes=1 --without-operations=cas --vary-load --bursts \
         --operation-timeout=1500ms --faults=kill \
         --interval=90s --fault-order=swarm --faults-at-once=3 --keep-quorum --disk-model=posix \
-        --first-start=unsynced --earlier-release --near=1s --await-recovery --stop-at=1s --election-limit=1s --role-interval=1s \
+        --first-start=unsynced --near=1s --await-recovery --stop-at=1s --election-limit=1s --role-interval=1s \
         --stop-at-crash --control=loss --waive=cluster --rate-probe --with-operations=compact --paced --spares=none --warm-up=1s \
         --episodes --ending=power-loss --property=p --judge-as=local --recovery-limit=1s --settle=2s \
         --final-reads=each-leader --compare-every=3s --check-budget=4s --check-memory-budget=1MiB \
@@ -232,9 +231,11 @@ mod tests {
         let changed =
             recorded.as_object().unwrap().iter().filter(|(key, value)| usual[key] != **value);
         assert_eq!(changed.count(), NAMES.len() - 1);
-        for (key, value) in serde_json::to_value(&spec.args).unwrap().as_object().unwrap() {
-            assert_eq!(&recorded[key], value, "earlier releases wrote {key} so");
-        }
+        // The stored keys and values of the first release.
+        assert_eq!(recorded["program"], "swarm");
+        assert_eq!(recorded["check_time_budget"], "4s");
+        assert_eq!(recorded["check_memory_budget"], 1 << 20);
+        assert_eq!(recorded["interval"], "1m 30s");
     }
 
     #[test]

@@ -20,7 +20,6 @@ const PLACEHOLDERS: [&str; 3] = ["no answer", "no error", "gave no error"];
 
 /// A way in which a client program fails. A timeout is none, because the node may be the cause.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ClientFailure {
     /// It ended instead of replying.
     Ended,
@@ -35,7 +34,6 @@ impl ClientFailure {
     }
 
     /// The part of an error that a system or its client has said; empty if the harness wrote all of it.
-    #[doc(hidden)]
     pub fn words_of_system(error: &str) -> &str {
         let quoted = |start: &&str| error.strip_prefix(start)?.strip_prefix(": ");
         let said = [NOT_OPEN, NOT_OK].iter().find_map(quoted).unwrap_or(error);

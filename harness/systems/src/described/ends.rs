@@ -17,7 +17,6 @@ use crate::description::services::Declared;
 impl Adapter {
     /// A sentence for each such service. `finished` has the nodes that have ended with 0, each with whether
     /// a fault had begun by then. The other nodes must still run.
-    #[doc(hidden)]
     pub async fn doubtful_ends(&self, finished: &BTreeMap<NodeId, bool>) -> Vec<String> {
         let mut sentences = Vec::new();
         for service in self.declared_services() {

@@ -405,10 +405,6 @@ impl System for Described {
         })
     }
 
-    fn repeat_earlier_release(&self) {
-        self.wire.repeat_earlier_release();
-    }
-
     fn replica_failure(&self) -> Option<String> {
         self.replica_failure.lock().clone()
     }

@@ -7,7 +7,6 @@ use serde::Deserialize;
 /// such as a term. The groups whose names begin with `value` say what the line states about that key.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(try_from = "String")]
-#[doc(hidden)]
 pub struct AgreementRule {
     pattern: Regex,
     /// The numbers of the groups that form the key, and of the groups that form the value.
@@ -17,7 +16,6 @@ pub struct AgreementRule {
 
 /// What one log line states.
 #[derive(Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct LoggedFact<'a> {
     /// The text of each key group.
     pub key: Vec<&'a str>,

@@ -50,7 +50,6 @@ const TEXT_LIST_BYTES_MAX: usize = 10_000;
 const SETUP_FACTOR: u64 = 1_000;
 
 /// The text of a file of limited size, in any encoding that editors write.
-#[doc(hidden)]
 pub fn read_text(path: &Path) -> std::io::Result<String> {
     let mut bytes = Vec::new();
     let file = std::fs::File::open(path)?;
@@ -62,7 +61,6 @@ pub fn read_text(path: &Path) -> std::io::Result<String> {
 }
 
 /// Like `toml::from_str`, but first refuses a value that is above its maximum.
-#[doc(hidden)]
 pub fn from_bounded_toml<T: DeserializeOwned>(text: &str) -> Result<T, Error> {
     if text.len() as u64 > FILE_BYTES_MAX {
         return Err(Error::custom(TOO_LARGE));

@@ -362,7 +362,6 @@ impl Adapter {
     }
 
     /// Whether each client is a process, which is replaced after each timeout.
-    #[doc(hidden)]
     pub fn has_process_per_client(&self) -> bool {
         !self.client.run.is_empty() && !self.client.concurrent
     }
@@ -416,7 +415,6 @@ impl Adapter {
     }
 
     /// The effects of a workload's operations.
-    #[doc(hidden)]
     pub fn effects(&self, workload: &str) -> &Effects {
         let own = self.facts.workloads.iter().find(|own| own.workload.name == workload);
         own.map_or_else(|| workloads::registry::effects(workload), |own| &own.effects)
@@ -478,13 +476,11 @@ impl Adapter {
     }
 
     /// The names and values in `[options]`.
-    #[doc(hidden)]
     pub fn run_options(&self) -> impl Iterator<Item = (&str, &str)> {
         self.options.iter()
     }
 
     /// Whether another node takes over when the leader is gone.
-    #[doc(hidden)]
     pub fn has_failover(&self) -> bool {
         self.cluster.failover.unwrap_or(true)
     }
@@ -559,7 +555,6 @@ impl Adapter {
     }
 
     /// Whether the nodes tell their states, so that replicas can be compared.
-    #[doc(hidden)]
     pub fn tells_states(&self) -> bool {
         let by_protocol = self.protocol().is_some_and(|name| ["store", "etcd"].contains(&name));
         self.has_digest() || by_protocol && self.external.is_none()
@@ -581,19 +576,16 @@ impl Adapter {
     }
 
     /// Whether a term of a status has at most one leader; none if the description does not say.
-    #[doc(hidden)]
     pub fn has_true_terms(&self) -> Option<bool> {
         self.client.true_terms.or(self.client.run.is_empty().then_some(false))
     }
 
     /// The limits of all runs, such as `failover under 5s`.
-    #[doc(hidden)]
     pub fn limits(&self) -> &[String] {
         &self.limits
     }
 
     /// Whether its commands take the other nodes from the run, so that any number of nodes may work.
-    #[doc(hidden)]
     pub fn lists_peers(&self) -> bool {
         self.facts.variables.iter().any(|name| name.starts_with("peer") || name == "others")
     }

@@ -7,7 +7,6 @@ use super::{Adapter, FaultCommand, sections};
 
 /// A `[[fault]]` of a description.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct OwnFault {
     /// Its name, which a step has as its variant.
     pub name: String,

@@ -87,7 +87,6 @@ impl Adapter {
     }
 
     /// A sentence for each thing that is assumed about a service, with the field that overrules it.
-    #[doc(hidden)]
     pub fn roles(&self) -> Vec<String> {
         let services =
             self.declared_services().iter().filter(|service| !service.is_of_node_section());

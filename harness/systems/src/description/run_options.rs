@@ -40,7 +40,6 @@ impl RunOptions {
 ///
 /// A command line needs these values before it is parsed. The list is empty if the file is faulty,
 /// because [`Adapter::read`](super::Adapter::read) reports the mistake later, with its line.
-#[doc(hidden)]
 pub fn run_options_in(path: &Path) -> Vec<(String, String)> {
     #[derive(Deserialize)]
     struct File {

@@ -367,13 +367,11 @@ impl LogRules {
     }
 
     /// The folder of the adapter file. The paths in stack traces are taken relative to it.
-    #[doc(hidden)]
     pub fn project(&self) -> &Path {
         &self.project
     }
 
     /// The rules of `[logs.agree]`, by their names.
-    #[doc(hidden)]
     pub fn agreement_rules(&self) -> &BTreeMap<String, AgreementRule> {
         &self.agree
     }
@@ -395,7 +393,6 @@ pub(crate) struct Exits {
 /// The choices that a system gives to `hunt`, beside its settings.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
-#[non_exhaustive]
 pub struct HuntRanges {
     /// Values by the long name of an option. A value that stands twice is drawn twice as often.
     #[serde(deserialize_with = "lists_of_scalars")]

@@ -187,7 +187,6 @@ impl Adapter {
     }
 
     /// Keeps a folder of results out of the copies that containers get.
-    #[doc(hidden)]
     pub fn keep_out_of_mounts(&self, results: &Path) -> io::Result<()> {
         let sources = &self.storage().sources;
         if sources.is_empty() {

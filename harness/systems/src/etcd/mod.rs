@@ -30,7 +30,6 @@ mod watches;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -76,7 +75,6 @@ pub(super) const PROTOCOL: Protocol = Protocol {
         Box::new(Etcd {
             access: Access::of(&options),
             sessions: KeptConnections::default(),
-            is_of_earlier_release: AtomicBool::new(false),
             read_mode: options.read_mode,
             filler: options.setup.as_ref().map_or(0, |setup| setup.get(&setup::etcd::FILLER)),
             operators: admin::Operators::new(options.snapshot_entries),
@@ -92,8 +90,6 @@ struct Etcd {
     access: Access,
     /// Sessions for status requests and for reads of replicas.
     sessions: KeptConnections<Session>,
-    /// Earlier releases kept one session, for status requests only, and tried no second one.
-    is_of_earlier_release: AtomicBool,
     read_mode: ReadMode,
     /// MiB that a background client writes.
     filler: u64,
@@ -131,13 +127,7 @@ impl Nodes for Etcd {
 impl Etcd {
     /// Reads the status of a member, with one login for all requests.
     async fn ask(&self, address: SocketAddr) -> Option<NodeStatus> {
-        let reached = if self.is_of_earlier_release.load(Ordering::Relaxed) {
-            let reached = self.reach_over(self.sessions.take(address), address).await?;
-            drop(self.sessions.take(address));
-            reached
-        } else {
-            self.reach(address).await?
-        };
+        let reached = self.reach(address).await?;
         self.sessions.keep(address, reached.session);
         Some(reached.status)
     }
@@ -207,8 +197,7 @@ impl System for Etcd {
     fn replica(&self, address: SocketAddr) -> BoxFuture<'_, Option<ReplicaState>> {
         Box::pin(async move {
             // A status does not show whether the token of a user is still valid.
-            let keeps =
-                self.access.user().is_none() && !self.is_of_earlier_release.load(Ordering::Relaxed);
+            let keeps = self.access.user().is_none();
             let session = if keeps {
                 self.reach(address).await?.session
             } else {
@@ -230,10 +219,6 @@ impl System for Etcd {
             }
             Some(state)
         })
-    }
-
-    fn repeat_earlier_release(&self) {
-        self.is_of_earlier_release.store(true, Ordering::Relaxed);
     }
 
     fn running_version(&self, address: SocketAddr) -> BoxFuture<'_, Option<String>> {

@@ -41,7 +41,6 @@ pub fn is_failure(error: &str) -> bool {
 
 /// The end of a command that has failed.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct FailedCommand<'a> {
     /// Its exit status.
     pub status: &'a str,
@@ -63,27 +62,22 @@ pub fn failed_command(error: &str) -> Option<FailedCommand<'_>> {
 }
 
 /// Whether a command such as `bank/finally_total` ends a run.
-#[doc(hidden)]
 pub fn is_final_check(command: &str) -> bool {
     Kind::of(command).is_some_and(Kind::is_final)
 }
 
 /// Whether a command checks the system, and makes no load.
-#[doc(hidden)]
 pub fn is_check(command: &str) -> bool {
     is_final_check(command) || Kind::of(command) == Some(Kind::Anytime)
 }
 
 /// Whether a command makes load. The other commands set the system up or check its state.
-#[doc(hidden)]
 pub fn is_driver(command: &str) -> bool {
     Kind::of(command).is_some_and(Kind::is_driver)
 }
 
 /// A test command in its container.
 #[derive(Debug)]
-#[non_exhaustive]
-#[doc(hidden)]
 pub struct PlacedCommand {
     pub node: NodeId,
     pub invocation: Invocation,
@@ -116,7 +110,6 @@ impl Adapter {
 
     /// Sequences that together have every command of a template. The rules allow each sequence on a new
     /// cluster. Empty without commands.
-    #[doc(hidden)]
     pub fn command_sequences(&self, workload: &str) -> Vec<Vec<PlacedCommand>> {
         composer::sequences(self.own_load().map_or(&[], |load| load.commands(workload)))
     }

@@ -36,7 +36,6 @@ pub fn refusal_time(setup: &Setup) -> Duration {
 }
 
 /// Whether a store with this setup has too few sessions or connections for spare clients.
-#[doc(hidden)]
 pub fn lacks_room_for_spares(setup: &Setup) -> bool {
     let is_small =
         |limit: &&super::Parameter| setup.least(limit).is_some_and(|it| it < limit.plain[0]);

@@ -7,7 +7,6 @@ use std::time::Duration;
 use prost::Message as _;
 use proto::kv::PipelinedRequest;
 
-use crate::bug::Bugs;
 use crate::config::{Limits, Mode};
 use crate::resharding::ShardMapCache;
 use crate::shard::ShardMap;
@@ -33,7 +32,6 @@ static CONFIG: LazyLock<ApiConfig> = LazyLock::new(|| ApiConfig {
     tick: Duration::from_millis(50),
     metrics: Default::default(),
     test_hooks: false,
-    bugs: Bugs::NONE,
 });
 
 /// Decodes bytes as a request, and runs all checks before the node gets it.

@@ -13,7 +13,6 @@ use tokio::sync::{Semaphore, watch};
 use tonic::codegen::http;
 use tonic::{Request, Response, Status};
 
-use crate::bug::Bugs;
 use crate::cluster_id::ClusterId;
 use crate::config::{Limits, Mode};
 use crate::driver::{Answered, Leadership, NodeError, NodeHandle};
@@ -67,8 +66,6 @@ pub struct ApiConfig {
     pub metrics: Arc<Metrics>,
     /// May a client stop this process?
     pub test_hooks: bool,
-    /// Has no effect.
-    pub bugs: Bugs,
 }
 
 /// The state that all services share. Cheap to clone.

@@ -29,7 +29,6 @@ pub struct SimulatedLog {
 
 /// Damage to the files of a log that is closed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum LogDamage {
     /// A bit of the last record flips.
     FlipLast,
@@ -62,7 +61,6 @@ impl LogDamage {
 
 /// The record that has an entry.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct EntryRecord {
     /// All entries of the group that it has.
     pub entries: Vec<LogIndex>,

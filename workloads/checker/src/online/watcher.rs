@@ -77,7 +77,6 @@ pub enum Watched {
 
 /// The result at the end of a stream.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct Ending {
     /// The verdict of the checker on the whole history, or unknown.
     pub verdict: Verdict,

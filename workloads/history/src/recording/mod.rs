@@ -54,7 +54,6 @@ pub struct Recording {
 
 /// A history whose operations cannot be collected.
 #[derive(Debug, Error)]
-#[non_exhaustive]
 pub enum RecordingError {
     /// The text cannot be read.
     #[error(transparent)]

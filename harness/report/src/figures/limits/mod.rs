@@ -103,7 +103,6 @@ impl Limit {
     }
 
     /// The time within which a healthy majority must serve, if the limit is about that.
-    #[doc(hidden)]
     pub fn failover(&self) -> Option<std::time::Duration> {
         let Rule::Failover { under, .. } = self.rule else { return None };
         Some(std::time::Duration::from_nanos(under))

@@ -124,13 +124,11 @@ impl Workers {
     }
 
     /// Waits for the next completion.
-    #[doc(hidden)]
     pub async fn completion(&mut self) -> Option<(usize, Completion)> {
         self.report().await.and_then(completion_in)
     }
 
     /// The next completion, if one is already there.
-    #[doc(hidden)]
     pub fn completion_now(&mut self) -> Option<(usize, Completion)> {
         self.report_now().and_then(completion_in)
     }

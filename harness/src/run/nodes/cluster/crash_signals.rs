@@ -44,9 +44,6 @@ impl Cluster {
     /// Judges the children that have ended since the last call. Must be called before the errors that
     /// are expected of the node change.
     pub(super) fn note_crashed_children(&self, node: NodeId) {
-        if self.is_of_earlier_release {
-            return;
-        }
         let is_announced = || {
             self.flush_log(node);
             self.read_log(node, |log| log.has_given_up(&self.expected(node)))

@@ -28,10 +28,10 @@ pub struct CheckerBenchArgs {
     #[arg(long, requires = "checkers")]
     pub full: bool,
     /// Time limit for one check
-    #[arg(long = "case-budget", alias = "case-time-limit", default_value = "60s", value_parser = duration, value_name = "TIME")]
+    #[arg(long = "case-budget", default_value = "60s", value_parser = duration, value_name = "TIME")]
     pub case_time_limit: Duration,
     /// Memory limit for one check, besides the history
-    #[arg(long = "case-memory-budget", alias = "case-memory-limit", default_value = "4GiB", value_parser = bytes, value_name = "BYTES")]
+    #[arg(long = "case-memory-budget", default_value = "4GiB", value_parser = bytes, value_name = "BYTES")]
     pub case_memory_limit: usize,
     /// Run as the child process of one case
     #[arg(long, hide = true, requires = "checkers")]

@@ -106,7 +106,6 @@ pub fn translate_compose_file(path: &Path, here: &Path) -> Result<String, String
 }
 
 /// The same below comments on the role of each service. No image is needed.
-#[doc(hidden)]
 pub fn explain_compose_file(path: &Path, here: &Path) -> Result<String, String> {
     let text = translate_compose_file(path, here)?;
     let roles = || -> Result<Vec<String>, Mistake> {

@@ -11,7 +11,6 @@ use crate::Adapter;
 
 /// The hashes of one run.
 #[derive(Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct VariableHashes {
     /// By words such as `the variable PASSWORD of db`. With 16 bits, many passwords fit each hash. A salt would give
     /// each run 16 other bits.

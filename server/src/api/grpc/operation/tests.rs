@@ -9,7 +9,6 @@ use proto::kv::{
 };
 
 use super::*;
-use crate::bug::Bugs;
 use crate::config::Mode;
 use crate::resharding::ShardMapCache;
 use crate::shard::ShardMap;
@@ -31,7 +30,6 @@ fn config() -> ApiConfig {
         tick: Duration::from_millis(50),
         metrics: Default::default(),
         test_hooks: false,
-        bugs: Bugs::NONE,
     }
 }
 
