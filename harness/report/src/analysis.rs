@@ -12,9 +12,9 @@ use crate::assertions::Assertions;
 use crate::checklist::{ASSERTIONS, BASELINE, CONTROL, CONTROL_FILE, CRASH};
 use crate::effects::RunEffects;
 use crate::exit_code::{Exit, Tally};
+use crate::figures::script_fields::ScriptFields;
 use crate::figures::{Figures, Measurement, Recording, Scope};
-use crate::numbers::{FaultRecovery, LatencyScope, RecoveryOutcome};
-use crate::operations::TimedOperation;
+use crate::numbers::{FaultRecovery, RecoveryOutcome};
 use crate::results::{FORMAT, Results, RunFacts, RunInfo};
 use crate::{
     background, combined, coverage, disk_losses, foreign_answer, measure, node_log, operations,
@@ -73,8 +73,12 @@ impl Serialize for Judged<'_> {
             #[serde(flatten)]
             results: &'a Results,
             figures: &'a Figures,
+            #[serde(flatten)]
+            for_scripts: ScriptFields<'a>,
         }
-        File { results: &self.results, figures: &self.measurement.figures }.serialize(serializer)
+        let Judged { results, measurement, .. } = self;
+        File { results, figures: &measurement.figures, for_scripts: ScriptFields::new(measurement) }
+            .serialize(serializer)
     }
 }
 
@@ -118,12 +122,6 @@ pub fn judge<'a>(
 
     let operations = operations::measured(operations);
     let counts = measure::function_counts(&operations);
-    // No operation is sent while the system settles, which says nothing about its availability.
-    let settles = facts.final_heal.filter(|_| !run.options["settle"].is_null());
-    let is_before = |operation: &TimedOperation<'_>| {
-        settles.is_none_or(|time| operation.invocation.time < time)
-    };
-    let under_load = &operations[..operations.partition_point(is_before)];
 
     let mut recovery = recovery_check::judge(facts, &measurement, &operations);
     checks.extend(recovery_check::excuse_starved(&mut recovery, facts, &measurement));
@@ -143,11 +141,8 @@ pub fn judge<'a>(
         recovery,
         operations: counts,
         faults: fault_counts,
-        latency: measure::latency_rows(&operations, &windows),
-        availability: measure::availability(under_load, &windows, facts.workload_start),
         coverage: coverage::coverage(&operations, faults, &facts.roles, facts.end),
         fault_recoveries: measurement.figures.faults.iter().map(FaultRecovery::of).collect(),
-        series: measure::series(&operations, facts.workload_start, facts.end),
         fault_windows: windows,
         facts: facts.clone(),
     };
@@ -332,14 +327,6 @@ impl Results {
         });
         let with_ends = all.filter_map(|it| Some((CounterexampleOperation::span(it)?.1, it)));
         with_ends.min_by_key(|(end, _)| *end).map_or(&[], |(_, operations)| operations)
-    }
-
-    /// The percentiles of all functions together in a scope, if it has operations.
-    pub fn latency_of(&self, scope: &LatencyScope) -> Option<&crate::latency::LatencyPercentiles> {
-        self.latency
-            .iter()
-            .find(|row| row.f.is_none() && row.scope == *scope)
-            .map(|row| &row.percentiles)
     }
 
     /// Number of faults with this outcome.
@@ -543,57 +530,33 @@ mod tests {
     }
 
     #[test]
-    fn latency_is_split_by_fault_and_info_is_censored() {
-        let results = steady(&fixtures::run(&["partition"]), &fixtures::facts(), &installed());
-        let row = |scope: LatencyScope| {
-            results.latency.iter().find(|row| row.f.is_none() && row.scope == scope).unwrap()
+    fn the_fields_for_scripts_count_operations_that_were_not_served() {
+        let (run, facts) = (fixtures::run(&["partition"]), fixtures::facts());
+        let (mut events, faults) = (fixtures::steady(), installed());
+        for event in events.iter_mut().filter(|event| event.time == 8_600 * MS) {
+            event.scheduled = Some(7_600 * MS);
+        }
+        let judged = judge(None, Recording::new(&run, &facts, &events, &faults), Vec::new());
+        let file = serde_json::to_value(&judged).unwrap();
+        let row = |scope: serde_json::Value| {
+            let mut rows = file["latency"].as_array().unwrap().iter();
+            rows.find(|row| row["f"].is_null() && row["scope"] == scope).unwrap()
         };
-        let near = |ns: u64, ms: u64| ns.abs_diff(ms * MS) < ms * MS / 500;
-        let quiet = row(LatencyScope::Quiet);
-        assert!(near(quiet.percentiles.p99, 10), "{:?}", quiet.percentiles);
-        assert_eq!((quiet.percentiles.count, quiet.censored), (80, 0));
-        let partition = row(LatencyScope::Fault("partition".to_owned()));
-        assert!(near(partition.percentiles.p50, 50), "{:?}", partition.percentiles);
-        assert_eq!((partition.percentiles.count, partition.censored), (16, 4));
-        let all = crate::latency::LatencyHistogram::decode(&row(LatencyScope::All).histogram);
-        assert_eq!(all.unwrap().count(), 96);
-    }
-
-    #[test]
-    fn latency_counts_from_the_scheduled_start() {
-        let mut events = fixtures::steady();
-        for event in events.iter_mut().filter(|event| event.time == 5_500 * MS) {
-            event.scheduled = Some(4_500 * MS);
-        }
-        let run = fixtures::run(&["none"]);
-        let results =
-            analyze(&run, &fixtures::facts(), &events, &[], vec![fixtures::valid_check()]);
-        // This operation is `info`, the next one is not.
-        assert!(results.latency_of(&LatencyScope::All).unwrap().max < 60 * MS);
-        for event in events.iter_mut().filter(|event| event.time == 5_600 * MS) {
-            event.scheduled = Some(4_600 * MS);
-        }
-        let results =
-            analyze(&run, &fixtures::facts(), &events, &[], vec![fixtures::valid_check()]);
-        assert!(results.latency_of(&LatencyScope::All).unwrap().max >= 1_050 * MS);
-    }
-
-    #[test]
-    fn availability_is_the_share_of_windows_with_a_success() {
-        let op =
-            |start| Op { process: start, f: "read", start, latency: 1, outcome: EventKind::Ok };
-        let ops: Vec<Op> =
-            (0..=10_000).step_by(500).filter(|at| !(4000..6000).contains(at)).map(op).collect();
-        let run = fixtures::run(&["partition"]);
-        let events = fixtures::history(&ops);
-        let results = analyze(&run, &fixtures::facts(), &events, &installed(), Vec::new());
-        let availability = &results.availability;
-        assert_eq!(availability.window, SECOND);
-        assert_eq!((availability.overall.available, availability.overall.windows), (8, 10));
-        assert_eq!((availability.under_fault.available, availability.under_fault.windows), (0, 2));
-        assert_eq!(availability.quiet.unavailable(), 0);
-        assert_eq!(availability.longest_gap, 2_500 * MS);
-        assert_eq!(availability.longest_gap_start, 3_501 * MS);
+        let ms = |row: &serde_json::Value, name| row["percentiles"][name].as_u64().unwrap() / MS;
+        let quiet = row("quiet".into());
+        assert_eq!((ms(quiet, "p50"), ms(quiet, "max")), (10, 1_010));
+        let partition = row(serde_json::json!({ "fault": "partition" }));
+        assert_eq!((ms(partition, "p50"), ms(partition, "p99") / 60_000), (50, 60));
+        assert_eq!(partition["censored"], 4);
+        let overall = serde_json::json!({ "available": 96, "windows": 100 });
+        assert_eq!(file["availability"]["overall"], overall);
+        assert!(
+            file["series"]["p99"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .any(|it| it.as_u64() >= Some(3_600_000 * MS))
+        );
     }
 
     #[test]

@@ -35,16 +35,6 @@ impl<'a> TimedOperation<'a> {
         self.completion.map_or(EventKind::Info, |completion| completion.kind)
     }
 
-    /// Its latency, if it took effect.
-    pub fn latency(&self) -> Option<u64> {
-        match self.completion {
-            Some(completion) if completion.kind == EventKind::Ok => {
-                Some(completion.time.saturating_sub(self.start()))
-            }
-            _ => None,
-        }
-    }
-
     /// Whether the fault was in force at some moment of the operation.
     pub fn overlaps(&self, window: &FaultWindow) -> bool {
         self.start() < window.end && self.end().is_none_or(|end| end >= window.start)

@@ -9,10 +9,7 @@ use workloads::checker::{Check, Verdict};
 
 use crate::coverage::CoverageCell;
 use crate::figures::leader_of;
-use crate::numbers::{
-    Availability, FaultCounts, FaultRecovery, FaultWindow, FunctionCounts, LatencyRow, Recovery,
-    Series,
-};
+use crate::numbers::{FaultCounts, FaultRecovery, FaultWindow, FunctionCounts, Recovery};
 
 /// Version of `run.json`, `results.json` and `schedule.jsonl`.
 pub const FORMAT: u32 = 1;
@@ -218,7 +215,7 @@ impl NodeRole {
     }
 }
 
-/// `results.json`: verdicts with evidence, and the measurements of the report.
+/// `results.json`: verdicts with evidence, and counts. The file also has the [`Figures`](crate::figures::Figures).
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Results {
     /// [`FORMAT`].
@@ -245,15 +242,9 @@ pub struct Results {
     /// The recovery time after each of them, in the same order.
     #[serde(default)]
     pub fault_recoveries: Vec<FaultRecovery>,
-    /// Latency for each scope and function.
-    pub latency: Vec<LatencyRow>,
     /// The combinations of fault, operation and node, including those that did not occur.
     #[serde(default)]
     pub coverage: Vec<CoverageCell>,
-    /// Availability of the system.
-    pub availability: Availability,
-    /// Throughput and latency over time.
-    pub series: Series,
     /// Facts recorded by the runner, so that the report can be regenerated from the files.
     pub facts: RunFacts,
 }

@@ -13,8 +13,7 @@ use crate::analysis::Judged;
 use crate::assertions::Assertions;
 use crate::exit_code::Exit;
 use crate::figures::{Figures, Recording};
-use crate::latency::LatencyPercentiles;
-use crate::numbers::{LatencyScope, RecoveryOutcome};
+use crate::numbers::RecoveryOutcome;
 use crate::results::{Results, RunFacts, RunInfo};
 use crate::{conclusion, disk_losses, figure_lines, shown, words};
 
@@ -149,10 +148,7 @@ fn render(
     }
     match figures {
         Some(figures) => figure_lines::write(figures, &results.recovery, &mut line),
-        None => {
-            line("latency", latency_text(results));
-            line("recovery", shown::line(&results.recovery.summary));
-        }
+        None => line("recovery", shown::line(&results.recovery.summary)),
     }
     for (position, sentence) in run.about_world().into_iter().enumerate() {
         line(if position == 0 { "world" } else { "" }, one_line(sentence));
@@ -239,28 +235,6 @@ fn faults_text(run: &RunInfo, results: &Results, figures: Option<&Figures>) -> S
         parts.extend((count > 0).then(|| format!("{} {text}", words::counted(count, "fault"))));
     }
     parts.join("; ")
-}
-
-/// The latency for a caller that has only [`Results`].
-fn latency_text(results: &Results) -> String {
-    let text = |name: &str, scope: LatencyScope| {
-        results.latency_of(&scope).filter(|latency| latency.count > 0).map(|latency| {
-            let LatencyPercentiles { p50, p99, .. } = latency;
-            format!("{name} p50 {}, p99 {}", words::duration(*p50), words::duration(*p99))
-        })
-    };
-    let parts: Vec<String> = [
-        text("without faults", LatencyScope::Quiet),
-        text("during faults", LatencyScope::UnderFault),
-    ]
-    .into_iter()
-    .flatten()
-    .collect();
-    if parts.is_empty() {
-        "no operation succeeded".to_owned()
-    } else {
-        format!("of successful operations: {}", parts.join("; "))
-    }
 }
 
 fn counterexample_lines(

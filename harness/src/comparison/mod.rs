@@ -1,35 +1,26 @@
-//! `harness compare A B`: compares performance and availability of two groups of runs.
+//! Compares the metrics of runs, for `breakwater compare` and for suites.
 //!
 //! ```text
-//! folders ── sample (the data of each block of each run) ── measure ── bootstrap ──> Comparison
-//!                                                                                     │
-//!                                                                     text, page, JSON <
+//! folders of runs ── groups ──┐
+//!                             ├── case_figures ── rule, turns ──> Comparison ──> text, page, JSON
+//! suite runs ─────── nights ──┘
 //! ```
 //!
-//! Each side is one run or several. Every number has a confidence interval: runs, and in each run
-//! the blocks of length [`sample::BLOCK`], are drawn again with replacement many times, and
-//! the middle 95 % of the results are the interval. A single run on each side only shows the
-//! variation within that run; several runs, made in turn, also show the variation between runs.
-//!
-//! The intervals decide nothing. A regression follows from the samples in `case_figures`, by `rule` or
-//! by `turns`, for nights and for `compare` alike.
+//! `case_figures` takes samples of each metric from a run. `rule` decides from the samples whether a
+//! metric has regressed, and `turns` does so for runs of two programs that alternated on one machine.
 
-mod bootstrap;
 pub(crate) mod case_figures;
 mod difference;
 mod groups;
 mod inputs;
-mod measure;
 pub(crate) mod nights;
 pub(crate) mod page;
 mod rank_test;
 pub(crate) mod rule;
-mod sample;
 pub(crate) mod series;
 pub(crate) mod text;
 pub(crate) mod turns;
 
 pub(crate) use difference::RunGroup;
-pub use difference::{Comparison, compare_groups};
-pub use page::render;
-pub use sample::{Group, GroupError};
+pub(crate) use groups::{Group, compare_groups};
+pub(crate) use page::render;

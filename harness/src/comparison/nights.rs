@@ -2,17 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::bootstrap::Estimate;
 use super::case_figures::CaseFigures;
 use super::difference::{self, Comparison, Difference, Row, RunGroup};
-use super::measure::Unit;
 use super::rule::{CLEAR_SLOWDOWN, Conditions};
 use super::series::{Kind, SAMPLES_MIN, Series};
 use super::turns::{Pairs, Turns};
-
-const METHOD: &str = "Each value is the median of a case's samples: one for each fault, for each \
-                      slice of fault-free time, or for each run. A difference is reported \
-                      according to the rule for regressions in docs/reference/suites.md.";
 
 /// One side of the comparison.
 pub(crate) struct NightFigures {
@@ -54,21 +48,11 @@ pub(crate) fn compare_nights(a: NightFigures, b: NightFigures) -> Comparison {
         }
         rows.extend(own.map(|row| Row { name: format!("{}: {name}", row.name), ..row }));
     }
-    difference::withhold_praise_if_invalid(&mut rows, &a.runs, &b.runs);
-    rows.sort_by_key(|row| (!row.is_regression, row.difference != Difference::Worse));
     let line = |(change, cases): (String, Vec<&str>)| {
         if a.cases.keys().eq(&cases) { change } else { format!("{change} ({})", cases.join("; ")) }
     };
     let unlike = changes.into_iter().map(line).collect();
-    Comparison {
-        format: difference::FORMAT,
-        a: a.runs,
-        b: b.runs,
-        unlike,
-        uncompared,
-        rows,
-        method: METHOD.to_owned(),
-    }
+    Comparison::new(a.runs, b.runs, unlike, uncompared, rows)
 }
 
 /// A row for each figure. `turns` has the runs of both sides that took turns.
@@ -112,16 +96,8 @@ pub(super) fn rows_of_case(
 }
 
 fn row(name: String, a: &Series, b: &Series, conditions: Conditions) -> Row {
-    let unit = Unit::of(b.kind);
-    let value = |series: &Series| series.kind.value(series.median());
-    let point = |value| Estimate { value, low: value, high: value };
     let is_measured = a.is_measured() && b.is_measured();
     Row {
-        name,
-        unit,
-        a: Some(point(value(a))),
-        b: Some(point(value(b))),
-        change: difference::changed(unit, value(a), value(b)).map(point),
         chance: is_measured.then(|| (2.0 * b.chance(a).min(a.chance(b))).min(1.0)),
         difference: if b.is_worse_than(a, conditions) {
             Difference::Worse
@@ -132,9 +108,6 @@ fn row(name: String, a: &Series, b: &Series, conditions: Conditions) -> Row {
         } else {
             Difference::NotMeasured
         },
-        a_is_lower_bound: a.is_lower_bound(),
-        b_is_lower_bound: b.is_lower_bound(),
-        caveat: None,
-        is_regression: false,
+        ..Row::new(name, a, b)
     }
 }

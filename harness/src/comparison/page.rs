@@ -1,19 +1,15 @@
-//! The comparison as an HTML page, with a drawing of each change and its interval.
+//! The comparison as an HTML page.
 
 use maud::{Markup, html};
 use report::html::document;
 
-use super::bootstrap::Estimate;
-use super::difference::{Comparison, Difference, Row, RunGroup};
-use super::text::{change_words, conclusion, estimate_words, side_words};
+use super::difference::{Comparison, Difference, RunGroup};
+use super::text::{change_words, conclusion, side_words};
 
 const OWN_STYLE: &str = include_str!("page.css");
-/// Width of the drawing of a change.
-const WIDTH: f64 = 220.0;
-const HEIGHT: f64 = 22.0;
 
 /// Renders the page.
-pub fn render(comparison: &Comparison) -> String {
+pub(crate) fn render(comparison: &Comparison) -> String {
     let [better, worse] = [Difference::Better, Difference::Worse]
         .map(|wanted| comparison.rows.iter().filter(|row| row.difference == wanted).count());
     let measured = comparison.measured();
@@ -73,7 +69,7 @@ fn table(comparison: &Comparison) -> Markup {
     html! {
         table.numbers.measures {
             thead { tr {
-                th { "Measure" } th.word { "Interpretation" } th.word { "Change, with its confidence interval" }
+                th { "Measure" } th.word { "Interpretation" }
                 th { "Change" } th { "A" } th { "B" }
             } }
             tbody {
@@ -83,23 +79,11 @@ fn table(comparison: &Comparison) -> Markup {
                         td class={ "word " (class(row.difference)) } {
                             span.says { (conclusion(row)) }
                         }
-                        td.word { (drawing(row)) }
-                        td { (two_lines(&change_words(row))) }
-                        td { (two_lines(&estimate_words(row.unit, row.a, row.a_is_lower_bound))) }
-                        td { (two_lines(&estimate_words(row.unit, row.b, row.b_is_lower_bound))) }
+                        td { (change_words(row)) }
+                        @for text in &row.texts { td { (text) } }
                     }
                 }
             }
-        }
-    }
-}
-
-/// The value, and its interval on a second line.
-fn two_lines(words: &str) -> Markup {
-    match words.split_once(" (") {
-        None => html! { (words) },
-        Some((value, interval)) => {
-            html! { (value) span.below.muted { (interval.trim_end_matches(')')) } }
         }
     }
 }
@@ -109,40 +93,5 @@ fn class(difference: Difference) -> &'static str {
         Difference::Better => "valid",
         Difference::Worse => "invalid",
         Difference::NotSeen | Difference::NotMeasured => "",
-    }
-}
-
-/// Draws the interval on an axis with no change in the middle: up to a factor of 4 either way on a
-/// log scale, or 20 points for shares. Larger changes are cut.
-fn drawing(row: &Row) -> Markup {
-    let Some(Estimate { value, low, high }) = row.change else { return html! {} };
-    let x = |at: f64| {
-        let share = if row.unit.is_share() { at / 0.2 } else { at.max(1e-9).log2() / 2.0 };
-        WIDTH / 2.0 * (1.0 + share.clamp(-0.98, 0.98))
-    };
-    let middle = HEIGHT / 2.0;
-    html! {
-        svg class={ "interval " (class(row.difference)) } viewBox={ "0 0 " (WIDTH) " " (HEIGHT) } role="img"
-            aria-label=(change_words(row)) {
-            line.none x1=(WIDTH / 2.0) x2=(WIDTH / 2.0) y1="0" y2=(HEIGHT) {}
-            line.range x1=(x(low)) x2=(x(high)) y1=(middle) y2=(middle) {}
-            circle.value cx=(x(value)) cy=(middle) r="4" {}
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::comparison::difference::compare_groups;
-    use crate::comparison::difference::tests::group;
-
-    #[test_tiers::tier(ci)]
-    fn values_never_become_markup_and_nothing_is_fetched() {
-        let a = group("<script>alert(1)</script>", &[10, 11], "<b>");
-        let page = render(&compare_groups(&a, &group("b", &[20, 22], "250")));
-        assert!(!page.contains("<script") && !page.contains("<b>"));
-        assert!(page.contains("B is worse in "));
-        assert!(!page.contains("http://") && !page.contains("https://"));
     }
 }

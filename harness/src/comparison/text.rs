@@ -2,10 +2,7 @@
 
 use workloads::plural::counted;
 
-use super::bootstrap::Estimate;
-use super::difference::{Comparison, Difference, Row, RunGroup, verdicts};
-use super::measure::Unit;
-use super::series::NOT_SERVED;
+use super::difference::{Comparison, Difference, Row, RunGroup, Unit};
 use super::turns::{PAIRS_MAX, PAIRS_MIN};
 
 /// The whole text, which ends with a newline.
@@ -59,23 +56,19 @@ pub(crate) fn render(comparison: &Comparison) -> String {
 }
 
 pub(super) fn side_words(side: &RunGroup) -> String {
+    let verdicts = side.verdicts.iter().map(|(word, count)| format!("{count} {word}"));
     format!(
         "{}: {} ({}), {}",
         side.name,
         counted(side.runs.len() as u64, "run"),
-        verdicts(side),
+        Vec::from_iter(verdicts).join(", "),
         counted(side.operations, "operation")
     )
 }
 
 fn cells(row: &Row) -> [String; 5] {
-    [
-        row.name.clone(),
-        estimate_words(row.unit, row.a, row.a_is_lower_bound),
-        estimate_words(row.unit, row.b, row.b_is_lower_bound),
-        change_words(row),
-        conclusion(row),
-    ]
+    let [a, b] = row.texts.clone();
+    [row.name.clone(), a, b, change_words(row), conclusion(row)]
 }
 
 /// Such as `▼ B is worse`.
@@ -88,55 +81,11 @@ pub(super) fn conclusion(row: &Row) -> String {
     }
 }
 
-/// Formats a value with its interval: `1.24 ms (1.20 to 1.31 ms)`
-pub(super) fn estimate_words(
-    unit: Unit,
-    estimate: Option<Estimate>,
-    is_lower_bound: bool,
-) -> String {
-    match estimate {
-        None => "too few".to_owned(),
-        Some(Estimate { value, .. }) if is_lower_bound => format!("at least {}", unit.text(value)),
-        Some(Estimate { value, low, high }) if low == high => unit.text(value),
-        Some(Estimate { value, low, high }) => {
-            format!("{} ({} to {})", unit.text(value), unit.text(low), unit.text(high))
-        }
-    }
-}
-
-/// Formats a change: `x 1.31 (1.22 to 1.40)`, or for shares `+0.40 points (-0.10 to +0.90)`.
+/// Formats a change: `x 1.31`, or for shares `+0.40 points`.
 pub(super) fn change_words(row: &Row) -> String {
-    let unit = row.unit;
-    // There is no factor between a time and "not served".
-    let is_served = [row.a, row.b].iter().flatten().all(|side| side.high < NOT_SERVED as f64);
-    match row.change.filter(|_| is_served) {
+    match row.change {
         None => "–".to_owned(),
-        Some(Estimate { value, low, high }) if low == high && unit.is_share() => {
-            format!("{:+.2} points", value * 100.0)
-        }
-        Some(Estimate { value, low, high }) if low == high => format!("x {value:.2}"),
-        Some(Estimate { value, low, high }) if unit.is_share() => {
-            let [value, low, high] = [value, low, high].map(|share| share * 100.0);
-            format!("{value:+.2} points ({low:+.2} to {high:+.2})")
-        }
-        Some(Estimate { value, low, high }) => format!("x {value:.2} ({low:.2} to {high:.2})"),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::comparison::difference::compare_groups;
-    use crate::comparison::difference::tests::group;
-
-    #[test_tiers::tier(ci)]
-    fn a_change_is_told_with_its_uncertainty() {
-        let comparison =
-            compare_groups(&group("before", &[10, 10], "250"), &group("after", &[20, 20], "250"));
-        let text = render(&comparison);
-        assert!(text.starts_with("A  before: 2 runs (2 valid), 8,040 operations\n"), "{text}");
-        let p50 = text.lines().find(|line| line.starts_with("latency p50, whole run")).unwrap();
-        assert!(p50.contains("x 2.00") && p50.ends_with("▼ B is worse"), "{text}");
-        assert!(!text.contains("also differ in these inputs"));
+        Some(change) if row.unit == Unit::Served => format!("{:+.2} points", change * 100.0),
+        Some(change) => format!("x {change:.2}"),
     }
 }

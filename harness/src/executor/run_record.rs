@@ -7,7 +7,6 @@ use nemesis::record::FaultOutcome;
 use platform::output;
 use report::coverage::CoverageCell;
 use report::exit_code::Exit;
-use report::numbers::{LatencyRow, LatencyScope, longest_recovery};
 use report::results::Results;
 use report::{recorded_run, words};
 use serde::{Deserialize, Serialize};
@@ -49,11 +48,14 @@ pub(crate) struct RunRecord {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) figures: Option<KeyFigures>,
     /// The fraction of time windows in which any operation succeeded. This field, `p99` and
-    /// `recovery` keep the definitions of earlier releases, for programs that read them.
+    /// `recovery` come from the records of earlier releases, and are shown if `figures` is missing.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) availability: Option<f64>,
     /// 99th percentile of the latency of successful operations, in nanoseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) p99: Option<u64>,
     /// The longest time from a heal until every node had served again, in nanoseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) recovery: Option<u64>,
     /// Number of client operations.
     pub(crate) operations: u64,
@@ -120,7 +122,7 @@ impl RunRecord {
             struck_by: Vec::new(),
         };
         match &run.results {
-            Some(results) => record.add_figures(results),
+            Some(results) => record.add_results(results),
             None if run.exit == Exit::Valid => {
                 record.summary = "the run ended with exit code 0, but left no results".to_owned();
             }
@@ -129,15 +131,9 @@ impl RunRecord {
         record
     }
 
-    fn add_figures(&mut self, results: &Results) {
+    fn add_results(&mut self, results: &Results) {
         self.coverage.clone_from(&results.coverage);
         self.summary.clone_from(&results.summary);
-        let share = results.availability.overall;
-        self.availability =
-            (share.windows > 0).then(|| share.available as f64 / share.windows as f64);
-        let is_whole = |row: &&LatencyRow| row.f.is_none() && row.scope == LatencyScope::All;
-        self.p99 = results.latency.iter().find(is_whole).map(|row| row.percentiles.p99);
-        self.recovery = longest_recovery(&results.fault_recoveries, &results.recovery);
         self.operations = results.operations.iter().map(|counts| counts.invoked).sum();
         let installed =
             results.fault_windows.iter().filter(|window| window.outcome == FaultOutcome::Installed);

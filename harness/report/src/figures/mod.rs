@@ -5,7 +5,7 @@
 //!                                                 ├─> asked     changes of leader, operations at old leaders
 //!                                                 ├─> phases    quiet, under a fault, recovering
 //!                                                 └─> rows      percentiles and availability
-//!                                   Measurement ──> costs, limits, interval_log, and every renderer
+//!                                   Measurement ──> costs, limits, and every output
 //! ```
 //!
 //! Invariants:
@@ -38,8 +38,8 @@ mod outages;
 mod percentile;
 mod phases;
 mod recovery;
-mod released;
 mod rows;
+pub(crate) mod script_fields;
 mod slowdown;
 #[cfg(test)]
 mod tests;
@@ -62,7 +62,6 @@ pub(crate) use self::outages::leader_of;
 pub use self::outages::{FaultFigures, LeaderChange, Outage};
 pub use self::percentile::{Latency, Percentile, Percentiles};
 use self::phases::Situation;
-pub(crate) use self::released::of_windows;
 pub use self::rows::{ClientGroup, ErrorCount, Operations, Phase, Row, Scope};
 use crate::recorded_run::RecordedRun;
 use crate::results::{RunFacts, RunInfo};

@@ -176,16 +176,10 @@ fn load() -> LoadRecord {
     LoadRecord { clients: 50, end: 10 * SECOND, ..LoadRecord::default() }
 }
 
-/// The page of a run that recorded its load. The results lack the older figures.
+/// The page of a run that recorded its load.
 fn measured(ops: &[Op], faults: &[FaultRecord], facts: &RunFacts, load: LoadRecord) -> String {
     let (run, events) = (&fixtures::run(&[]), &fixtures::history(ops));
-    let results = &Results {
-        latency: Vec::new(),
-        fault_recoveries: Vec::new(),
-        availability: Default::default(),
-        series: Default::default(),
-        ..analysis::analyze(run, facts, events, faults, vec![fixtures::valid_check()])
-    };
+    let results = &analysis::analyze(run, facts, events, faults, vec![fixtures::valid_check()]);
     let measurement = Measurement::new(Recording::new(run, facts, events, faults), Some(load));
     let input = ReportInput { run, facts, results, events, faults, logs: &[], lines: &[] };
     render_with(&input, &measurement, None)

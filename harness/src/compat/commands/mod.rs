@@ -35,7 +35,6 @@ pub mod checker_bench {
 }
 
 pub mod compare {
-    pub use crate::comparison::{Comparison, Group, GroupError, compare_groups, render};
     pub use crate::subcommands::compare::CompareArgs;
     use crate::subcommands::compare::{CompareSpec, run};
 
