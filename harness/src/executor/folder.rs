@@ -9,6 +9,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use platform::output;
 use report::files;
 use serde::{Deserialize, Serialize};
 
@@ -150,6 +151,18 @@ impl CampaignFolders {
 }
 
 impl CampaignFolder {
+    /// Calls `read` with the folder if it has `file`. A file that cannot be read gives a warning.
+    pub(crate) fn read_if_present<T>(
+        &self,
+        file: &str,
+        read: fn(&Path) -> anyhow::Result<T>,
+    ) -> Option<T> {
+        let path = Some(self.path.join(file)).filter(|path| path.exists())?;
+        let warn =
+            |reason| output::note(&format!("warning: {} is ignored: {reason}", path.display()));
+        read(&self.path).map_err(warn).ok()
+    }
+
     pub(crate) fn name(&self) -> &str {
         self.path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
     }

@@ -106,6 +106,20 @@ pub(crate) fn execute(
     execute_queue(runs, root, limits, &mut ClosureQueue { jobs, more, done })
 }
 
+/// Executes one job. None if a stop signal or a full disk came in between.
+pub(crate) fn execute_one(
+    runs: &ChildRuns,
+    root: &Path,
+    job: Job,
+) -> anyhow::Result<Option<EndedJob>> {
+    let mut result = None;
+    execute(runs, root, vec![job], JobLimits::ONE_AT_A_TIME, Vec::new, |ended| {
+        result = Some(ended);
+        Ok(())
+    })?;
+    Ok(result)
+}
+
 struct ClosureQueue<More, Done> {
     jobs: Vec<Job>,
     more: More,

@@ -19,6 +19,20 @@ pub(crate) fn page(title: &str, body: Markup, footer: &str) -> String {
     document(title, OWN_STYLE, "", body)
 }
 
+/// A table that scrolls sideways on a narrow screen. `label` names it for screen readers.
+pub(crate) fn table(
+    label: &str,
+    headings: &[&str],
+    rows: impl IntoIterator<Item = Markup>,
+) -> Markup {
+    html! {
+        div.scroll tabindex="0" role="region" aria-label=(label) { table {
+            thead { tr { @for heading in headings { th { (heading) } } } }
+            tbody { @for row in rows { (row) } }
+        } }
+    }
+}
+
 /// A symbol for each verdict, so that the meaning does not depend on colour.
 pub(crate) fn sign(verdict: Verdict) -> &'static str {
     match verdict {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::GROUP;
-use super::state::{State, verdict_words};
+use super::state::{FILE, State, verdict_words};
 use crate::evaluation::COMPARED_MAX;
 use crate::executor::archive::{ExportedCampaign, Pruned, Retention};
 use crate::executor::exported;
@@ -22,7 +22,7 @@ pub(super) fn searches(
     nights: impl IntoIterator<Item = CampaignFolder>,
 ) -> impl Iterator<Item = StoredSearch> {
     nights.into_iter().filter_map(|night| {
-        Some(StoredSearch { state: State::read_if_present(&night.path)?, night })
+        Some(StoredSearch { state: night.read_if_present(FILE, State::read_file)?, night })
     })
 }
 

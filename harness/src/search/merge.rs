@@ -26,13 +26,7 @@ pub(crate) fn merge(
 ) -> anyhow::Result<MergedCampaign> {
     let mut whole: Option<State> = None;
     for part in parts {
-        let mut state = match State::read_file(&part.folder) {
-            Ok(state) => state,
-            Err(error) => {
-                merged.problems.push(format!("{} cannot be read: {error}", part.name()));
-                continue;
-            }
-        };
+        let Some(mut state) = merged.read(part, State::read_file) else { continue };
         let alone = state.evaluate();
         if !alone.has_conclusive_run() {
             merged.problems.push(format!(

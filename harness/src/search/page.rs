@@ -9,7 +9,7 @@ use super::function_coverage::FunctionCoverage;
 use super::state::State;
 use super::untried;
 use crate::evaluation::Evaluation;
-use crate::render::page::page;
+use crate::render::page::{page, table};
 
 /// The file with all functions.
 pub(super) const FUNCTIONS: &str = "functions.txt";
@@ -41,10 +41,7 @@ pub(super) fn render(state: &State, evaluation: &Evaluation, has_ended: bool) ->
         section #coverage {
             h2 { "What no run tried" }
             ul { @for sentence in untried::sentences(state, evaluation, gaps) { li { (words::sentence(&sentence)) } } }
-            div.scroll tabindex="0" role="region" aria-label="coverage" { table {
-                thead { tr { th { "fault" } th { "never with the workload" } th { "never during" } } }
-                tbody { @for missing in gaps { (gap(missing)) } }
-            } }
+            (table("coverage", &["fault", "never with the workload", "never during"], gaps.iter().map(gap)))
         }
     };
     page(&title, body, &format!("Breakwater {}", crate::host::version()))

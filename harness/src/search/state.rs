@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 
 use nemesis::fault::fault_kind;
-use platform::output;
 use report::exit_code::Exit;
 use report::{files, words};
 use serde::{Deserialize, Serialize};
@@ -178,14 +177,6 @@ impl State {
                 path.display()
             ))
         })
-    }
-
-    /// Reads the state if the folder has one. An unreadable state gives a warning.
-    pub(super) fn read_if_present(folder: &Path) -> Option<State> {
-        let path = Some(folder.join(FILE)).filter(|path| path.exists())?;
-        let warn =
-            |reason| output::note(&format!("warning: {} is ignored: {reason}", path.display()));
-        State::read_file(folder).map_err(warn).ok()
     }
 
     pub(super) fn read_file(folder: &Path) -> anyhow::Result<State> {

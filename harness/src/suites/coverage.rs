@@ -8,24 +8,17 @@ use report::words;
 
 use super::record::Record;
 
-/// For each fault and function, by place: operations in flight when the fault began, and those
-/// started while it lasted.
-type Met = BTreeMap<(String, String), BTreeMap<Place, (u64, u64)>>;
-
 /// A row for each fault and function. Empty if no run recorded its coverage.
 pub(super) fn section(record: &Record) -> Markup {
-    let met = met(record);
-    if met.is_empty() {
+    let of_runs = record.runs.iter().flat_map(|run| &run.coverage);
+    let cells = sum(of_runs.chain(&record.coverage).cloned());
+    if cells.is_empty() {
         return html! {};
     }
-    let places: BTreeSet<Place> = met.values().flat_map(|places| places.keys().copied()).collect();
-    let never: Vec<String> = met
-        .iter()
-        .flat_map(|((fault, f), places)| {
-            let absent = places.iter().filter(|(_, (in_flight, started))| in_flight + started == 0);
-            absent.map(move |(place, _)| format!("{fault} x {f} {}", place.words()))
-        })
-        .collect();
+    let places = BTreeSet::from_iter(cells.iter().map(|cell| cell.place));
+    let never = cells.iter().filter(|cell| (cell.in_flight, cell.started) == (0, 0));
+    let never =
+        Vec::from_iter(never.map(|it| format!("{} x {} {}", it.fault, it.f, it.place.words())));
     html! {
         section #coverage {
             h2 { "Faults and operations" }
@@ -43,11 +36,11 @@ pub(super) fn section(record: &Record) -> Markup {
                     @for place in &places { th { (place.words()) } }
                 } }
                 tbody {
-                    @for ((fault, f), of_places) in &met {
+                    @for row in cells.chunk_by(|a, b| a.fault == b.fault && a.f == b.f) {
                         tr {
-                            th scope="row" { (fault) }
-                            td.word { (f) }
-                            @for place in &places { td { (count(of_places.get(place))) } }
+                            th scope="row" { (row[0].fault) }
+                            td.word { (row[0].f) }
+                            @for place in &places { td { (count(row.iter().find(|cell| cell.place == *place))) } }
                         }
                     }
                 }
@@ -59,28 +52,17 @@ pub(super) fn section(record: &Record) -> Markup {
     }
 }
 
-fn count(met: Option<&(u64, u64)>) -> String {
-    match met {
+fn count(cell: Option<&CoverageCell>) -> String {
+    match cell.map(|cell| (cell.in_flight, cell.started)) {
         None => String::new(),
         Some((0, 0)) => "✕ never".to_owned(),
         Some((in_flight, started)) => {
-            format!("{} + {}", words::count(*in_flight), words::count(*started))
+            format!("{} + {}", words::count(in_flight), words::count(started))
         }
     }
 }
 
-fn met(record: &Record) -> Met {
-    let mut met = Met::new();
-    for cell in record.runs.iter().flat_map(|run| &run.coverage).chain(&record.coverage) {
-        let places = met.entry((cell.fault.clone(), cell.f.clone())).or_default();
-        let (in_flight, started) = places.entry(cell.place).or_default();
-        *in_flight += cell.in_flight;
-        *started += cell.started;
-    }
-    met
-}
-
-/// One cell for each combination.
+/// One cell for each combination, sorted by fault, function and place.
 pub(super) fn sum(cells: impl Iterator<Item = CoverageCell>) -> Vec<CoverageCell> {
     let mut sums: BTreeMap<(String, String, Place), [u64; 3]> = BTreeMap::new();
     for CoverageCell { fault, f, place, in_flight, started, ok } in cells {

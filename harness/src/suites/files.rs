@@ -20,11 +20,11 @@ use crate::run::records::own_files::{claim, move_aside};
 pub(super) const RECORD: &str = "record.json";
 
 impl Record {
-    pub(super) fn read(night: &CampaignFolder) -> anyhow::Result<Record> {
-        let bytes = std::fs::read(night.path.join(RECORD))?;
+    pub(super) fn read(folder: &Path) -> anyhow::Result<Record> {
+        let bytes = std::fs::read(folder.join(RECORD))?;
         let mut record: Record = serde_json::from_slice(&bytes)?;
         anyhow::ensure!(record.format == FORMAT, "its format {} is not known", record.format);
-        released::upgrade(&mut record, &bytes, &night.path)?;
+        released::upgrade(&mut record, &bytes, folder)?;
         Ok(record)
     }
 
@@ -127,10 +127,7 @@ fn write_page(path: &Path, page: &str) -> anyhow::Result<()> {
 /// those of another format, are left out with a warning.
 pub(super) fn records(nights: impl IntoIterator<Item = CampaignFolder>) -> Vec<NightRecord> {
     let read = |night: CampaignFolder| {
-        let path = Some(night.path.join(RECORD)).filter(|path| path.exists())?;
-        let warn =
-            |reason| output::note(&format!("warning: {} is ignored: {reason}", path.display()));
-        let record = Record::read(&night).map_err(warn).ok()?;
+        let record = night.read_if_present(RECORD, Record::read)?;
         Some(NightRecord { name: night.name().to_owned(), record })
     };
     let mut records: Vec<NightRecord> = nights.into_iter().filter_map(read).collect();

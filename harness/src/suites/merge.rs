@@ -28,14 +28,7 @@ pub(crate) fn merge(
 ) -> anyhow::Result<MergedCampaign> {
     let mut whole: Option<Record> = None;
     for part in parts {
-        let read = Record::read(&CampaignFolder { path: part.folder.clone() });
-        let mut record = match read {
-            Ok(record) => record,
-            Err(error) => {
-                merged.problems.push(format!("{} cannot be read: {error}", part.name()));
-                continue;
-            }
-        };
+        let Some(mut record) = merged.read(part, Record::read) else { continue };
         if record.runs.is_empty() && !record.cases.is_empty() {
             merged.problems.push(format!("{} has made no run", part.name()));
         }

@@ -317,7 +317,7 @@ fn open(
         })?;
         output::note(&format!("continuing {name}; --fresh starts a new one"));
         // It may have changed before the lock was taken.
-        return Ok(Open { record: Record::read(&night)?, night, earlier, _lock: lock });
+        return Ok(Open { record: Record::read(&night.path)?, night, earlier, _lock: lock });
     }
     let unfinished = newest.map(|it| &earlier[it]).filter(|it| it.record.finished.is_none());
     if let Some(NightRecord { name, .. }) = unfinished.filter(|_| !spec.fresh) {

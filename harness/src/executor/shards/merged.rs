@@ -138,6 +138,18 @@ pub(crate) struct Merged {
     pub(crate) problems: Vec<String>,
 }
 
+impl Merged {
+    /// Calls `read` with the folder of `part`. A shard that cannot be read becomes a problem.
+    pub(crate) fn read<T>(
+        &mut self,
+        part: &Part,
+        read: fn(&Path) -> anyhow::Result<T>,
+    ) -> Option<T> {
+        let note = |error| self.problems.push(format!("{} cannot be read: {error}", part.name()));
+        read(&part.folder).map_err(note).ok()
+    }
+}
+
 /// The result of merging the shards of one suite or search.
 pub(crate) struct MergedCampaign {
     pub(crate) merged: Merged,

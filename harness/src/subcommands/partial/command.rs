@@ -13,7 +13,7 @@ use super::measure::{Cell, Effect};
 use super::page;
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::{CampaignFolders, INDEX, now};
-use crate::executor::jobs::{EndedJob, Job, JobLimits, execute};
+use crate::executor::jobs::{EndedJob, Job, execute_one};
 use crate::executor::seeds::SEED_LIMIT;
 use crate::failure::FaultEffects;
 use crate::run::RunSpec;
@@ -105,27 +105,19 @@ pub(crate) fn run(args: &PartialSpec) -> anyhow::Result<Tally> {
                 spec.workload,
                 subject.name()
             );
-            let jobs = (0..args.runs).map(|number| {
+            for number in 0..args.runs {
                 let seed = stream(seed, &format!("{name} {number}")) % SEED_LIMIT;
-                Job::new(&name, spec.clone(), seed, format!("{system}-{scenario}-{seed}"))
-            });
-            execute(
-                &runs,
-                &folder.path,
-                jobs.collect(),
-                JobLimits::ONE_AT_A_TIME,
-                Vec::new,
-                |ended| {
-                    ended.record.announce();
-                    let effect = effect(&folder.path, &ended);
-                    tally.add(share(ended.record.exit(), effect.is_ok()));
-                    match effect {
-                        Ok(effect) => cell.effects.push(effect),
-                        Err(reason) => cell.failures.push(reason),
-                    }
-                    Ok(())
-                },
-            )?;
+                let job =
+                    Job::new(&name, spec.clone(), seed, format!("{system}-{scenario}-{seed}"));
+                let Some(ended) = execute_one(&runs, &folder.path, job)? else { break };
+                ended.record.announce();
+                let effect = effect(&folder.path, &ended);
+                tally.add(share(ended.record.exit(), effect.is_ok()));
+                match effect {
+                    Ok(effect) => cell.effects.push(effect),
+                    Err(reason) => cell.failures.push(reason),
+                }
+            }
             table.cells.push(cell);
             files::write_json(&folder.path.join("partial.json"), &table)?;
             let page = page::render(&table);

@@ -1,7 +1,7 @@
 //! `harness partial`: systems under partial partitions, side by side.
 //!
 //! ```text
-//! systems × scenarios × runs ──> campaign::jobs ──> measure (each run) ──> Table ── text, index.html
+//! systems × scenarios × runs ──> executor::jobs ──> measure (each run) ──> Table ── text, index.html
 //! ```
 
 mod command;

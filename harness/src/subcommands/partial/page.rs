@@ -6,7 +6,10 @@ use report::exit_code::Exit;
 use super::command::{SCENARIOS, Table};
 use super::measure::Cell;
 
-use crate::render::page::{page, report_link};
+use crate::render::page::{self, page, report_link};
+
+const HEADINGS: [&str; 5] =
+    ["system", "time without service", "new leaders", "lost writes", "runs"];
 
 /// Renders the page.
 pub(super) fn render(table: &Table) -> String {
@@ -27,15 +30,7 @@ pub(super) fn render(table: &Table) -> String {
                 section #(scenario) {
                     h2 { (scenario) }
                     p { (about(scenario)) }
-                    div.scroll tabindex="0" role="region" aria-label=(scenario) {
-                        table {
-                            thead { tr {
-                                th { "system" } th { "time without service" } th { "new leaders" }
-                                th { "lost writes" } th { "runs" }
-                            } }
-                            tbody { @for cell in cells(scenario) { (row(cell)) } }
-                        }
-                    }
+                    (page::table(scenario, &HEADINGS, cells(scenario).map(row)))
                 }
             }
         },

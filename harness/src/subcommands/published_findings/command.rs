@@ -13,7 +13,7 @@ use super::record::{FindingsRecord, RowRecord, Status};
 use super::table::{Expected, Row, rows};
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::{CampaignFolder, CampaignFolders, INDEX, now};
-use crate::executor::jobs::{Job, JobLimits, execute};
+use crate::executor::jobs::{Job, execute_one};
 use crate::executor::seeds::SEED_LIMIT;
 use crate::run::World;
 use crate::run::prepare::fit::refusal;
@@ -132,11 +132,10 @@ fn make_runs(
     for attempt in 0..most {
         let seed = stream(record.seed, &format!("{name} {attempt}")) % SEED_LIMIT;
         let job = Job::new(&name, spec.clone(), seed, format!("{name}-{seed}"));
-        execute(runs, &night.path, vec![job], JobLimits::ONE_AT_A_TIME, Vec::new, |ended| {
-            ended.record.announce();
-            record.rows[position].add(ended);
-            Ok(save(night, record)?)
-        })?;
+        let Some(ended) = execute_one(runs, &night.path, job)? else { break };
+        ended.record.announce();
+        record.rows[position].add(ended);
+        save(night, record)?;
         let row = &record.rows[position];
         let is_shown =
             asked.is_none() && row.row.expected == Expected::Invalid && row.shown.is_some();
@@ -188,14 +187,9 @@ fn listing(rows: &[Row]) -> anyhow::Result<String> {
 fn summary(record: &FindingsRecord, night: &CampaignFolder) -> String {
     let mut text = String::new();
     for row in &record.rows {
-        let (word, more) = match row.status {
-            Status::AsExpected => ("as expected", row.rate()),
-            Status::NotAsExpected => ("NOT AS EXPECTED", row.rate()),
-            Status::Undecided => ("undecided", row.rate()),
-            Status::Skipped => ("skipped", row.reason.clone().unwrap_or_default()),
-            Status::NotRun => ("not run", String::new()),
-        };
-        text.push_str(&format!("{word:<15} {}  {more}\n", row.row.name));
+        let word = row.status.words();
+        let word = if row.status == Status::NotAsExpected { &word.to_uppercase() } else { word };
+        text.push_str(&format!("{word:<15} {}  {}\n", row.row.name, row.outcome()));
         let Some(shown) = &row.shown else { continue };
         text.push_str(&format!("  {}: {}\n", row.row.check, shown.summary));
         for operation in &shown.operations {

@@ -1,7 +1,7 @@
 //! Findings: published and documented anomalies of other databases, reproduced by one command.
 //!
 //! ```text
-//! findings.toml ──> table ──> command ──> campaign::jobs ── harness --system ... (a process each)
+//! findings.toml ──> table ──> command ──> executor::jobs ── harness --system ... (a process each)
 //!                                 │                              │
 //!             index.html <── page <── record (as expected?) <──────┘
 //!             findings.json <──────┘

@@ -9,7 +9,10 @@ use workloads::plural::counted;
 use super::record::{FindingsRecord, RowRecord, Status, Violation};
 use super::table::Expected;
 
-use crate::render::page::{page, report_link, sign};
+use crate::render::page::{page, report_link, sign, table};
+
+const HEADINGS: [&str; 7] =
+    ["row", "system", "workload", "faults", "settings", "expected", "actual"];
 
 /// Renders the page.
 pub(super) fn render(record: &FindingsRecord) -> String {
@@ -17,7 +20,10 @@ pub(super) fn render(record: &FindingsRecord) -> String {
         "Known anomalies",
         html! {
             (hero(record))
-            (table(record))
+            section #rows {
+                h2 { "All rows" }
+                (table("all rows", &HEADINGS, record.rows.iter().map(table_row)))
+            }
             @for row in record.rows.iter().filter(|row| row.row.expected == Expected::Invalid) {
                 (finding(record, row))
             }
@@ -62,65 +68,26 @@ fn hero(record: &FindingsRecord) -> Markup {
     }
 }
 
-fn table(record: &FindingsRecord) -> Markup {
+fn table_row(record: &RowRecord) -> Markup {
+    let row = &record.row;
+    let is_anomaly = row.expected == Expected::Invalid;
     html! {
-        section #rows {
-            h2 { "All rows" }
-            div.scroll tabindex="0" role="region" aria-label="all rows" {
-                table {
-                    thead { tr {
-                        th { "row" } th { "system" } th { "workload" } th { "faults" } th { "settings" }
-                        th { "expected" } th { "actual" }
-                    } }
-                    tbody {
-                        @for row in &record.rows {
-                            tr {
-                                th scope="row" {
-                                    @match row.row.expected {
-                                        Expected::Invalid => a href={ "#" (row.row.name) } { (row.row.name) },
-                                        Expected::Valid => (row.row.name),
-                                    }
-                                }
-                                td { (row.row.system) } td { (row.row.workload) }
-                                td { (row.row.faults.replace(',', ", ")) }
-                                td { (row.row.settings.replace(',', ", ")) }
-                                td { (expected(row)) }
-                                (outcome(row))
-                            }
-                        }
-                    }
-                }
-            }
+        tr {
+            th scope="row" { @if is_anomaly { a href={ "#" (row.name) } { (row.name) } } @else { (row.name) } }
+            td { (row.system) } td { (row.workload) }
+            td { (row.faults.replace(',', ", ")) }
+            td { (row.settings.replace(',', ", ")) }
+            td { @if is_anomaly { "invalid" } @else { "valid" } }
+            (outcome(record))
         }
     }
 }
 
-fn expected(row: &RowRecord) -> &'static str {
-    match row.row.expected {
-        Expected::Valid => "valid",
-        Expected::Invalid => "invalid",
-    }
-}
-
-/// The outcome, in green if it is as expected, whichever was expected.
 fn outcome(row: &RowRecord) -> Markup {
-    let verdict = match row.status {
-        Status::AsExpected => Verdict::Valid,
-        Status::NotAsExpected => Verdict::Invalid,
-        Status::Skipped | Status::NotRun | Status::Undecided => Verdict::Unknown,
-    };
+    let verdict = row.status.exit().verdict();
     html! {
         td class=(verdict_class(verdict)) {
-            span.cell-verdict {
-                (sign(verdict)) " "
-                @match row.status {
-                    Status::AsExpected => "as expected",
-                    Status::NotAsExpected => "not as expected",
-                    Status::Undecided => "undecided",
-                    Status::Skipped => "skipped",
-                    Status::NotRun => "not run",
-                }
-            }
+            span.cell-verdict { (sign(verdict)) " " (row.status.words()) }
             @if let Some(reason) = &row.reason { span.small { (reason) } }
             @for run in &row.runs {
                 span.small {
@@ -138,11 +105,7 @@ fn outcome(row: &RowRecord) -> Markup {
 /// A finding with its control run.
 fn finding(record: &FindingsRecord, row: &RowRecord) -> Markup {
     let control = record.rows.iter().find(|other| other.row.name == row.row.control);
-    let tone = match row.status {
-        Status::NotAsExpected => Verdict::Invalid,
-        Status::AsExpected => Verdict::Valid,
-        Status::Skipped | Status::NotRun | Status::Undecided => Verdict::Unknown,
-    };
+    let tone = row.status.exit().verdict();
     html! {
         section #(row.row.name) {
             h2 { (row.row.name) }
@@ -185,11 +148,9 @@ fn beside(control: &RowRecord) -> Markup {
 
 fn times(row: &RowRecord) -> String {
     match row.status {
-        Status::Skipped => row.reason.clone().unwrap_or_default(),
         Status::NotRun => "Not run.".to_owned(),
-        Status::AsExpected | Status::NotAsExpected | Status::Undecided => {
-            format!("{}.", report::words::sentence(&row.rate()))
-        }
+        Status::Skipped => row.outcome(),
+        _ => format!("{}.", report::words::sentence(&row.outcome())),
     }
 }
 

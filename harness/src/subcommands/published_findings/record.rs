@@ -58,6 +58,27 @@ pub(super) enum Status {
     Undecided,
 }
 
+impl Status {
+    pub(super) fn words(self) -> &'static str {
+        match self {
+            Status::NotRun => "not run",
+            Status::Skipped => "skipped",
+            Status::AsExpected => "as expected",
+            Status::NotAsExpected => "not as expected",
+            Status::Undecided => "undecided",
+        }
+    }
+
+    /// Valid if the row is as expected, whichever verdict was expected of its runs.
+    pub(super) fn exit(self) -> Exit {
+        match self {
+            Status::AsExpected => Exit::Valid,
+            Status::NotAsExpected => Exit::Invalid,
+            Status::NotRun | Status::Skipped | Status::Undecided => Exit::Unknown,
+        }
+    }
+}
+
 /// A violation, with its explanation.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(super) struct Violation {
@@ -79,13 +100,8 @@ impl FindingsRecord {
 
     /// Counts the rows that can run on this machine.
     pub(super) fn tally(&self) -> Tally {
-        let result = |row: &RowRecord| match row.status {
-            Status::Skipped => None,
-            Status::AsExpected => Some(Exit::Valid),
-            Status::NotAsExpected => Some(Exit::Invalid),
-            Status::NotRun | Status::Undecided => Some(Exit::Unknown),
-        };
-        let mut tally: Tally = self.rows.iter().filter_map(result).collect();
+        let statuses = self.rows.iter().map(|row| row.status).filter(|it| *it != Status::Skipped);
+        let mut tally: Tally = statuses.map(Status::exit).collect();
         if self.finished.is_none() {
             tally.stop();
         }
@@ -118,8 +134,12 @@ impl RowRecord {
         self.status = status(self.row.expected, &self.outcomes, self.shown.is_some());
     }
 
-    /// Counts the runs that ended as expected: `invalid in 2 of 4 runs, 1 undecided`.
-    pub(super) fn rate(&self) -> String {
+    /// Counts the runs that ended as expected: `invalid in 2 of 4 runs, 1 undecided`. Without runs, the
+    /// reason why the row was skipped.
+    pub(super) fn outcome(&self) -> String {
+        if self.runs.is_empty() {
+            return self.reason.clone().unwrap_or_default();
+        }
         let count = |is_counted: fn(&Exit) -> bool| {
             self.outcomes.iter().filter(|&outcome| is_counted(outcome)).count()
         };

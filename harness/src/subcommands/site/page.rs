@@ -6,7 +6,7 @@ use report::words;
 
 use crate::executor::archive::ExportedCampaign;
 use crate::render::page::encode_path;
-use crate::render::page::{page, sign};
+use crate::render::page::{page, sign, table};
 use crate::suites::trends;
 
 /// Most failures of a night on the start page.
@@ -68,10 +68,7 @@ fn section(group: &Group) -> Markup {
             } @else {
                 h2 { "Searches" }
             }
-            div.scroll tabindex="0" role="region" aria-label=(group.name) { table {
-                thead { tr { th { "date" } th { "verdict" } th { "runs and failures" } } }
-                tbody { @for night in &group.nights { (row(&folder, night)) } }
-            } }
+            (table(&group.name, &["date", "verdict", "runs and failures"], group.nights.iter().map(|night| row(&folder, night))))
         }
     }
 }
