@@ -62,7 +62,7 @@ pub fn bug(name: Option<&str>) -> Result<Option<Bug>, BadUsage> {
     Bug::from_name(name).map(Some).ok_or_else(|| {
         BadUsage(format!(
             "--bug {name}: simulated nodes do not have this\n\
-             hint: use it with --world sealed or --world real"
+             hint: use it with --world simulated or --world real"
         ))
     })
 }

@@ -1,6 +1,6 @@
 //! The layout of the help: groups of commands and of options, and examples.
 //!
-//! `-h` has one line for each command that users need, and `--help` has everything.
+//! `-h` explains the everyday commands and options, and `--help` explains all of them.
 
 use std::fmt::Write;
 
@@ -14,8 +14,9 @@ pub(super) struct CommandGroup {
     pub(super) names: &'static [&'static str],
 }
 
-/// The heading of the commands that only `--help` lists.
-const OWN_WORK: &str = "Work on Breakwater itself";
+/// The commands that `-h` explains. It only names the others.
+const EVERYDAY: [&str; 9] =
+    ["init", "doctor", "run", "hunt", "suite", "replay", "accept", "confirm", "check"];
 
 /// All commands, in the order of the help. A build may lack some of them.
 pub(super) const COMMANDS: &[CommandGroup] = &[
@@ -35,7 +36,7 @@ pub(super) const COMMANDS: &[CommandGroup] = &[
     CommandGroup { heading: "Check histories", names: &["check", "watch", "convert", "verify"] },
     CommandGroup { heading: "Other commands", names: &["known-anomalies", "completions"] },
     CommandGroup {
-        heading: OWN_WORK,
+        heading: "Work on Breakwater itself",
         names: &["partial", "bench", "simulate", "explore", "model-check", "man"],
     },
 ];
@@ -49,7 +50,7 @@ struct Group {
     further: &'static [&'static str],
 }
 
-/// The options of a run by their fields. Options that are not named here join the group "Run".
+/// The options of `run` by their fields.
 const RUN_OPTIONS: &[Group] = &[
     Group {
         heading: "System",
@@ -124,6 +125,24 @@ const RUN_OPTIONS: &[Group] = &[
     },
 ];
 
+/// The options of `hunt` by their fields.
+const HUNT_OPTIONS: &[Group] = &[
+    Group {
+        heading: "System",
+        common: &["adapter", "system", "settings"],
+        further: &["programs", "upgrade_to", "bug"],
+    },
+    Group { heading: "Runs", common: &["workload", "faults", "world"], further: &["time_limit"] },
+    Group {
+        heading: "Search",
+        common: &["budget", "findings", "continued", "from_latest", "seed", "jobs"],
+        further: &["grace", "explain_budget"],
+    },
+    Group { heading: "Judging", common: &[], further: &["accepted", "waive", "fail_unreached"] },
+    Group { heading: "Output", common: &["out"], further: &[] },
+    Group { heading: "Several machines", common: &[], further: &["shard", "earlier"] },
+];
+
 /// A command line at the end of the help.
 struct Example {
     comment: &'static str,
@@ -140,25 +159,32 @@ const RUN_EXAMPLES: [Example; 3] = [
         comment: "a built-in system",
         arguments: "run --system etcd --faults partition,kill",
     },
-    Example { comment: "your own system", arguments: "run --adapter adapter.toml --world sealed" },
+    Example {
+        comment: "your own system",
+        arguments: "run --adapter adapter.toml --world simulated",
+    },
     Example { comment: "a result of `shrink`", arguments: "run --scenario shrunk.toml" },
+];
+const HUNT_EXAMPLES: [Example; 2] = [
+    Example { comment: "your own system", arguments: "hunt --adapter adapter.toml --budget 1h" },
+    Example { comment: "a built-in system", arguments: "hunt --system etcd" },
 ];
 
 /// Lays out the help of the program, which takes the options of a run too.
 pub(crate) fn lay_out_program(program: Command) -> Command {
     let examples = examples(&program, &EXAMPLES);
-    with_grouped_options(program)
-        .mut_args(|option| option.hide_short_help(true))
+    with_grouped_options(program, RUN_OPTIONS)
+        .mut_subcommand("run", lay_out_run)
+        .mut_subcommand("hunt", lay_out_hunt)
         .name(program::name())
         // Programs read the name in `--version`, also from a renamed copy.
         .display_name("harness")
         .after_help(examples)
 }
 
-/// Lays out the help of the command `run`.
-pub(crate) fn lay_out_run(run: Command) -> Command {
+fn lay_out_run(run: Command) -> Command {
     let examples = examples(&run, &RUN_EXAMPLES);
-    with_grouped_options(run)
+    with_grouped_options(run, RUN_OPTIONS)
         .about("Run a workload under faults, and check the history")
         .long_about(
             "Run a workload under faults, and check the history\n\
@@ -168,11 +194,13 @@ pub(crate) fn lay_out_run(run: Command) -> Command {
         .after_help(examples)
 }
 
-fn with_grouped_options(command: Command) -> Command {
-    let mut command = command.mut_args(|option| {
-        if option.is_hide_set() { option } else { option.help_heading("Run").hide_short_help(true) }
-    });
-    for group in RUN_OPTIONS {
+fn lay_out_hunt(hunt: Command) -> Command {
+    let examples = examples(&hunt, &HUNT_EXAMPLES);
+    with_grouped_options(hunt, HUNT_OPTIONS).after_help(examples)
+}
+
+fn with_grouped_options(mut command: Command, groups: &[Group]) -> Command {
+    for group in groups {
         for (place, id) in group.common.iter().chain(group.further).enumerate() {
             // Moves the option to the end, which puts the headings in the order of the table.
             command = command.mut_arg(id, |option| {
@@ -184,12 +212,13 @@ fn with_grouped_options(command: Command) -> Command {
     command
 }
 
-/// Replaces clap's list of commands, which has no groups. The commands are hidden for that, so the
-/// result is not fit for completions and man pages.
+/// Replaces clap's list of commands, which has no groups, and leaves the options of a run to `run --help`.
+/// Both are hidden for that, so the result is not fit for completions and man pages.
 pub(crate) fn with_grouped_commands(program: Command) -> Command {
     let name = program::name();
-    let [short, long] = [false, true].map(|is_long| command_list(&program, is_long));
+    let (short, long) = (everyday_commands(&program), all_commands(&program));
     program
+        .mut_args(|option| option.hide_short_help(true).hide_long_help(true))
         .mut_subcommands(|command| if is_grouped(&command) { command.hide(true) } else { command })
         .override_usage(format!("{name} <COMMAND> [OPTIONS]"))
         .help_template(
@@ -203,26 +232,36 @@ fn is_grouped(command: &Command) -> bool {
     COMMANDS.iter().flat_map(|group| group.names).any(|&name| name == command.get_name())
 }
 
-fn command_list(program: &Command, is_long: bool) -> StyledStr {
+fn everyday_commands(program: &Command) -> StyledStr {
+    let header = program.get_styles().get_header();
+    let names = COMMANDS.iter().flat_map(|group| group.names).copied();
+    let others = names.filter(|it| !EVERYDAY.contains(it) && program.find_subcommand(it).is_some());
+    let others = Vec::from_iter(others).join(", ");
+    let everyday = command_list(program, "Commands", &EVERYDAY);
+    format!("{everyday}\n\n{header}Other commands{header:#} (see --help): {others}").into()
+}
+
+fn all_commands(program: &Command) -> StyledStr {
+    let lists = COMMANDS.iter().map(|group| command_list(program, group.heading, group.names));
+    Vec::from_iter(lists).join("\n\n").into()
+}
+
+fn command_list(program: &Command, heading: &str, names: &[&str]) -> String {
     let header = program.get_styles().get_header();
     let literal = program.get_styles().get_literal();
-    let mut groups = Vec::new();
-    for group in COMMANDS.iter().filter(|group| is_long || group.heading != OWN_WORK) {
-        let mut lines = vec![format!("{header}{}:{header:#}", group.heading)];
-        for command in group.names.iter().filter_map(|name| program.find_subcommand(name)) {
-            let about = command.get_about().map(ToString::to_string).unwrap_or_default();
-            lines.push(format!("  {literal}{:<15}{literal:#}  {about}", command.get_name()));
-        }
-        groups.push(lines.join("\n"));
+    let mut text = format!("{header}{heading}:{header:#}");
+    for command in names.iter().filter_map(|name| program.find_subcommand(name)) {
+        let about = command.get_about().map(ToString::to_string).unwrap_or_default();
+        let _ = write!(text, "\n  {literal}{:<15}{literal:#}  {about}", command.get_name());
     }
-    groups.join("\n\n").into()
+    text
 }
 
 fn examples(command: &Command, examples: &[Example]) -> StyledStr {
     let header = command.get_styles().get_header();
     let mut text = format!("{header}Examples:{header:#}");
     for Example { comment, arguments } in examples {
-        let _ = write!(text, "\n  {} {arguments:<41}  # {comment}", program::name());
+        let _ = write!(text, "\n  {} {arguments:<44}  # {comment}", program::name());
     }
     text.into()
 }
@@ -240,7 +279,7 @@ mod tests {
 
     #[test]
     fn short_help_fits_on_60_lines() {
-        for line in ["-h", "run -h"] {
+        for line in ["-h", "run -h", "hunt -h"] {
             let help = help(line);
             assert!(help.lines().count() <= 60, "{help}");
             assert!(help.contains("Examples:"), "{help}");
@@ -248,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn long_help_has_every_command_in_a_group_and_every_option() {
+    fn short_help_explains_the_everyday_commands_and_long_help_all() {
         let program = command();
         let short = help("-h");
         let long = help("--help");
@@ -257,22 +296,32 @@ mod tests {
             assert!(is_grouped(command), "{name} is missing in COMMANDS");
             let line = format!("\n  {name:<15}  {}\n", command.get_about().unwrap());
             assert!(long.contains(&line), "{name} needs one short line");
-            assert_eq!(
-                short.contains(&line),
-                !COMMANDS.last().unwrap().names.contains(&name),
-                "{name}"
-            );
+            assert_eq!(short.contains(&line), EVERYDAY.contains(&name), "{name}");
+            assert!(short.split([' ', ',', '\n']).any(|word| word == name), "{name}");
         }
-        let run_help = help("run --help");
-        for option in program.get_arguments().filter(|option| !option.is_hide_set()) {
-            let name = format!("  --{}", option.get_long().unwrap());
-            assert!(long.contains(&name) && run_help.contains(&name), "{name}");
+        assert!(!long.contains("  --workload"), "{long}");
+    }
+
+    #[test]
+    fn every_option_of_run_and_hunt_is_in_a_group() {
+        let program = command();
+        for name in ["run", "hunt"] {
+            let long = help(&format!("{name} --help"));
+            let options = program.find_subcommand(name).unwrap().get_arguments();
+            for option in options.filter(|it| !it.is_hide_set() && !it.is_positional()) {
+                let flag = format!("  --{}", option.get_long().unwrap());
+                assert!(
+                    option.get_help_heading().is_some() && long.contains(&flag),
+                    "{name}{flag}"
+                );
+            }
         }
     }
 
     #[test]
     fn the_examples_are_valid_commands() {
-        for Example { arguments, .. } in EXAMPLES.iter().chain(&RUN_EXAMPLES) {
+        for Example { arguments, .. } in EXAMPLES.iter().chain(&RUN_EXAMPLES).chain(&HUNT_EXAMPLES)
+        {
             let words = ["harness"].into_iter().chain(arguments.split(' '));
             if let Err(error) = parse(words.map(Into::into).collect()) {
                 panic!("{arguments}: {error}");

@@ -25,8 +25,10 @@ use crate::usage::BadUsage;
 
 /// Tests distributed systems: runs a cluster, injects faults, and checks what its clients saw.
 ///
-/// Without a command it makes a run, as `run` does. Exit codes: 0 valid, 1 invalid, 2 unknown,
-/// 3 not recovered in time, 254 bad usage, 255 harness failure, 130 stopped twice.
+/// Without a command it makes a run, as `run` does; `run --help` lists the options.
+///
+/// Exit codes: 0 valid, 1 invalid, 2 unknown, 3 not recovered in time, 254 bad usage,
+/// 255 harness failure, 130 stopped twice.
 #[derive(Debug, Parser)]
 #[command(
     name = "harness", version = crate::host::VERSION.as_str(),
@@ -43,7 +45,7 @@ struct CommandLine {
 
 /// The definition of the whole command line.
 pub(crate) fn command() -> clap::Command {
-    help::lay_out_program(CommandLine::command()).mut_subcommand("run", help::lay_out_run)
+    help::lay_out_program(CommandLine::command())
 }
 
 fn parse(arguments: Vec<OsString>) -> Result<Subcommand, clap::Error> {

@@ -437,7 +437,7 @@ fn next_steps(options: &ResolvedRun, exit: Exit, run_folder: &RunFolder) -> Stri
     let why = if options.spec.is_sealed() {
         format!("{command} why {run}  # find the deciding moment")
     } else {
-        "with --world sealed a failure repeats exactly, and `why` finds the deciding moment"
+        "with --world simulated a failure repeats exactly, and `why` finds the deciding moment"
             .to_owned()
     };
     match exit {

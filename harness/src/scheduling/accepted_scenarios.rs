@@ -7,7 +7,7 @@ use report::words;
 use super::Driver;
 use crate::acceptance::EntryReport;
 use crate::executor::folder::RUNS;
-use crate::executor::jobs::{Job, JobLimits, execute};
+use crate::executor::jobs::{Job, execute_one};
 use crate::executor::pool::through_scenario;
 use crate::explain::oracle::{Oracle, OracleAnswer};
 use crate::failure::FaultEffects;
@@ -76,15 +76,14 @@ impl Driver<'_> {
                 is_short: spec.is_sealed(),
                 ..Job::new(&format!("the scenario of {}", entry.issue), written, seed, slot)
             };
-            execute(self.runs, root, vec![job], JobLimits::ONE_AT_A_TIME, Vec::new, |ended| {
+            if let Some(ended) = execute_one(self.runs, root, job)? {
                 answers.push(crate::explain::seeds::ask_about_steps(
                     &oracle,
                     &ended.run,
                     &entry.idle_steps,
                 ));
                 ended.run.remove();
-                Ok(())
-            })?;
+            }
         }
         campaign.journal.entry_reports.push(EntryReport {
             scenario: conclusion(&answers),

@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Scope {
-    /// Use only these workloads, separated by commas [default: those of the description]
+    /// Use only these workloads, separated by commas [default: those of the adapter file]
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub(super) workload: Option<Vec<String>>,
-    /// Use only these faults, separated by commas, or `none` [default: those of the description]
+    /// Use only these faults, separated by commas, or `none` [default: those of the adapter file]
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub(super) faults: Option<Vec<String>>,
     /// Folder with the programs of the system [default: the installed programs]

@@ -26,7 +26,8 @@ fn lists_doctor_help_and_version() {
         (&["list", "bugs"], &["local-reads  "]),
         (&["list", "models"], &["register  ", "linearizable, sequential"]),
         (&["doctor"], &["namespaces", "loopback"]),
-        (&["--help"], &["--workload", "--faults", "Exit codes: 0 valid, 1 invalid"]),
+        (&["--help"], &["run --help", "Exit codes: 0 valid, 1 invalid"]),
+        (&["run", "--help"], &["--workload", "--faults"]),
         (&["check", "--help"], &["--model"]),
         (&["--version"], &["harness "]),
     ];

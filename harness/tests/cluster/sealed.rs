@@ -405,7 +405,7 @@ fn a_crash_point_is_found_and_repeated() {
     again.assert_code(1);
     let real = dir.run(&["--scenario", scenario.trim(), "--world", "real"]);
     real.assert_code(254);
-    assert!(real.stderr.contains("hint: add --world sealed"), "{}", real.stderr);
+    assert!(real.stderr.contains("hint: add --world simulated"), "{}", real.stderr);
 }
 
 fn what_does_not_work_there_is_refused() {

@@ -20,7 +20,7 @@ Evidence: a write, or an fsync, of the harness on the same disk fails; after the
 succeeds. The record has the number of failed operations of the node.
 Finds: ignored errors, above all of fsync; and stores that repeat a failed fsync and trust its \
 success (visible only with a later power loss).
-Needs --storage rocksdb, and FUSE (see `doctor`) or --world sealed.",
+Needs --storage rocksdb, and FUSE (see `doctor`) or --world simulated.",
     nodes_min: 1,
     forgets: true,
     requirements: &[Requirement::Disk],

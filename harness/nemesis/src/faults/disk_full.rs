@@ -19,7 +19,7 @@ Evidence: a new file of the harness on the same disk is refused with ENOSPC; aft
 is accepted. The record has the number of refused operations of the node.
 Finds: acknowledged writes whose error was ignored; incomplete files that are trusted after a \
 restart; and nodes that hang instead of exiting, or participate although they cannot write.
-Needs --storage rocksdb, and FUSE (see `doctor`) or --world sealed.",
+Needs --storage rocksdb, and FUSE (see `doctor`) or --world simulated.",
     nodes_min: 1,
     forgets: true,
     requirements: &[Requirement::Disk],

@@ -38,7 +38,7 @@ name the files and bytes that were lost.
 Finds: a missing fsync (`--fsync off`, `--bug missing-fsync`) of a file or, after new files and \
 renames, of a directory; and torn records that are read as complete ones.
 With --keep-quorum: at most a minority. Needs --storage rocksdb, and FUSE (see `doctor`) or \
---world sealed, where it can also begin at an event (--step, `crash-points`).",
+--world simulated, where it can also begin at an event (--step, `crash-points`).",
     nodes_min: 1,
     forgets: true,
     requirements: &[Requirement::Disk],

@@ -20,7 +20,7 @@ Evidence: an fsync of the harness on the same disk takes at least 50 ms. The rec
 number of slow fsyncs of the node.
 Finds: leaders that lose their lease or their followers because one thread waits for the disk; \
 timeouts that are shorter than an fsync; and requests that are answered before their fsync ends.
-Needs --storage rocksdb, and FUSE (see `doctor`) or --world sealed.",
+Needs --storage rocksdb, and FUSE (see `doctor`) or --world simulated.",
     nodes_min: 1,
     forgets: true,
     requirements: &[Requirement::Disk],

@@ -19,7 +19,7 @@ heals. The record has the number of hanging fsyncs of the node.
 Finds: leaders that keep their role with heartbeats although they cannot persist anything (a grey \
 failure), and so block every client; requests that are answered before their fsync ends; and \
 memory that grows while the disk hangs.
-Needs --storage rocksdb, and FUSE (see `doctor`) or --world sealed.",
+Needs --storage rocksdb, and FUSE (see `doctor`) or --world simulated.",
     nodes_min: 1,
     forgets: true,
     requirements: &[Requirement::Disk],

@@ -67,7 +67,7 @@ impl Clocks for NodeClocks {
             Some(name) => Err(format!(
                 "its process `{name}` runs on the machine's clock\n\
                  hint: a program that another one starts does not get the clock. Start the server \
-                 directly or with `exec`, or use --world sealed, where every process gets it"
+                 directly or with `exec`, or use --world simulated, where every process gets it"
             )),
         }
     }

@@ -61,7 +61,7 @@ impl Watcher {
             output::note(&format!(
                 "warning: `sync` and `syncfs` persist nothing in this run: cannot install a \
                  seccomp filter: {error}\n\
-                 hint: they work with --world sealed"
+                 hint: they work with --world simulated"
             ));
         }
         disks.insert(node, Arc::downgrade(disk));

@@ -38,7 +38,7 @@ pub(super) fn written_plan(
         if spec.world != World::Sealed {
             return Err(BadUsage(format!(
                 "the variant {variant:?} names an exact moment, which works only in simulation\n\
-                 hint: add --world sealed"
+                 hint: add --world simulated"
             )));
         }
         if let Ok(Err(reason)) =

@@ -11,7 +11,7 @@ use crate::usage::BadUsage;
 
 /// Refuses what a sealed world does not have, with the reason.
 pub(crate) fn check(spec: &RunSpec, description: &Adapter) -> Result<(), BadUsage> {
-    let refuse = |text: String| Err(BadUsage(format!("--world sealed {text}")));
+    let refuse = |text: String| Err(BadUsage(format!("--world simulated {text}")));
     check_description(description)?;
     if spec.hold {
         return refuse(
@@ -34,7 +34,7 @@ pub(super) fn check_visible<'a>(
     });
     let Some(path) = hidden.next() else { return Ok(()) };
     Err(BadUsage(format!(
-        "--world sealed cannot see {}: the simulation has its own files at that path\n\
+        "--world simulated cannot see {}: the simulation has its own files at that path\n\
          hint: move it into the folder of the adapter file",
         path.display()
     )))
@@ -44,7 +44,7 @@ fn check_description(description: &Adapter) -> Result<(), BadUsage> {
     let Some(why) = description.sealed_refusal() else { return Ok(()) };
     let system = description.name();
     Err(BadUsage(format!(
-        "--world sealed does not run the system {system}: {why}\nhint: use --world real"
+        "--world simulated does not run the system {system}: {why}\nhint: use --world real"
     )))
 }
 
@@ -55,7 +55,7 @@ pub(crate) fn check_run(folder: &Path, info: &RunInfo) -> Result<(), BadUsage> {
     }
     Err(BadUsage(format!(
         "{} is not a simulated run, and only simulated runs repeat exactly\n\
-         hint: run the test with --world sealed",
+         hint: run the test with --world simulated",
         folder.display()
     )))
 }

@@ -20,8 +20,8 @@ use crate::usage::{bytes, duration};
 pub enum World {
     /// The time and network of this machine.
     Real,
-    /// Deterministic simulation, which a seed repeats exactly. `simulated` is an alias.
-    #[value(alias = "simulated")]
+    /// Deterministic simulation, which a seed repeats exactly.
+    #[value(name = "simulated", alias = "sealed")]
     #[serde(alias = "simulated")]
     Sealed,
 }
@@ -82,7 +82,7 @@ pub struct RunArgs {
     pub adapter: Option<PathBuf>,
     /// Real or simulated time and network
     ///
-    /// `simulated` (or `sealed`) is deterministic simulation: the same seed gives the same history; see docs/concepts/sealed.md.
+    /// `simulated` is deterministic simulation: the same seed gives the same history; see docs/concepts/sealed.md.
     #[arg(long, value_enum, default_value_t = World::Real)]
     #[serde(skip_serializing_if = "World::is_real")]
     pub world: World,

@@ -115,8 +115,19 @@ macro_rules! named {
     )*};
 }
 
-named!(World, Ending, FinalReads, FirstStart, Program, PlatformChoice, FabricChoice);
+named!(Ending, FinalReads, FirstStart, Program, PlatformChoice, FabricChoice);
 named!(ReadMode, StorageMode, FsyncMode, Breakage, SpareClients);
+
+/// Stored scenarios and commands say `sealed`, which every release understands.
+impl Single for World {
+    fn parse(text: &str) -> Result<World, String> {
+        ValueEnum::from_str(text, false)
+    }
+
+    fn word(&self) -> OsString {
+        self.to_string().into()
+    }
+}
 
 /// Structs that stand as JSON on the command line.
 macro_rules! serialised {

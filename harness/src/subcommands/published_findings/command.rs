@@ -139,7 +139,7 @@ fn make_runs(
         let row = &record.rows[position];
         let is_shown =
             asked.is_none() && row.row.expected == Expected::Invalid && row.shown.is_some();
-        if is_shown || runs.is_stopped() {
+        if is_shown {
             break;
         }
     }
