@@ -15,7 +15,7 @@ use crate::scenario::Scenario;
 
 const FAULTS_PAGE: &str = include_str!("../../docs/reference/faults.md");
 const HISTORIES: &str = include_str!("../../docs/reference/histories.md");
-const PLANTED_BUGS: &str = include_str!("../../docs/reference/planted-bugs.md");
+const PLANTED_BUGS: &str = include_str!("../../server/planted-bugs/README.md");
 const RUNS: &str = include_str!("../../docs/reference/runs.md");
 const WORKLOADS_PAGE: &str = include_str!("../../docs/reference/workloads.md");
 

@@ -1,6 +1,6 @@
 // The client program: reads requests of the harness from stdin, and writes replies to stdout.
 //
-// Each is a line of JSON; see docs/reference/description.md. The type of a reply is "ok" if the operation took
+// Each is a line of JSON; see docs/reference/adapter-file.md. The type of a reply is "ok" if the operation took
 // effect, "fail" if it had none and never will, and "info" if that is unknown.
 // One process serves many clients at once, each with its own goroutine and connection.
 package main

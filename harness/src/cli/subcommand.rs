@@ -83,7 +83,7 @@ pub(super) enum Subcommand {
     Partial(partial::PartialSpec),
     /// Check that your system is deterministic in simulation (--world simulated)
     ///
-    /// Compares pairs of runs with the same seed; see docs/concepts/sealed.md
+    /// Compares pairs of runs with the same seed; see docs/concepts/simulation.md
     SealedCheck(sealed_check::SealedCheckArgs),
     /// Measure the speed of the built-in store, alone or against etcd
     Bench(Box<bench::BenchArgs>),

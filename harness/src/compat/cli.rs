@@ -103,7 +103,7 @@ pub enum Command {
     Hunt(hunt::HuntArgs),
     /// Compare systems under partial partitions, which leave a quorum that Raft may not find
     Partial(partial::PartialArgs),
-    /// Check that pairs of runs with the same seed are the same in a sealed world; see docs/concepts/sealed.md
+    /// Check that pairs of runs with the same seed are the same in a sealed world; see docs/concepts/simulation.md
     SealedCheck(sealed_check::SealedCheckArgs),
     /// Measure the speed of the store, alone or against etcd
     Bench(Box<bench::BenchArgs>),

@@ -50,7 +50,7 @@ pub struct HuntSpec {
     /// Folder for results
     #[arg(long, default_value = "results", value_name = "FOLDER")]
     pub out: PathBuf,
-    /// Adapter file (TOML) for your system; see docs/reference/description.md
+    /// Adapter file (TOML) for your system; see docs/reference/adapter-file.md
     #[arg(long, value_name = "FILE")]
     pub adapter: Option<PathBuf>,
     /// Settings that all runs have, NAME=VALUE separated by commas; the other settings are random

@@ -29,7 +29,7 @@ pub struct SealedCheckArgs {
     /// System under test; see `list systems`
     #[arg(long, default_value = "store")]
     system: String,
-    /// Adapter file (TOML) for your system; see docs/reference/description.md
+    /// Adapter file (TOML) for your system; see docs/reference/adapter-file.md
     #[arg(long, value_name = "FILE")]
     adapter: Option<PathBuf>,
     /// Operations of the clients; see `list workloads`

@@ -79,8 +79,11 @@ fn has_target(page: &Path, link: &str) -> bool {
 fn every_link_has_a_target() {
     let readme = in_checkout("README.md");
     assert!(!has_target(&readme, "none-such.md") && !has_target(&readme, "#none-such"));
-    let mut all = pages("docs");
-    all.extend(["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md"].map(in_checkout));
+    let mut all = Vec::from_iter(["docs", "harness", "server"].into_iter().flat_map(pages));
+    all.extend(
+        ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "BUILDING.md", "TESTING.md"]
+            .map(in_checkout),
+    );
     let mut broken = Vec::new();
     for page in &all {
         let text = prose(page);

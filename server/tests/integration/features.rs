@@ -1,4 +1,4 @@
-//! The tests that docs/store/guarantees.md names are there.
+//! The tests that server/GUARANTEES.md names are there.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -24,7 +24,7 @@ fn source(repository: &Path, module: &str) -> PathBuf {
 #[test]
 fn every_test_that_is_named_exists() {
     let repository = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    let text = fs::read_to_string(repository.join("docs/store/guarantees.md")).unwrap();
+    let text = fs::read_to_string(repository.join("server/GUARANTEES.md")).unwrap();
     let named: BTreeSet<&str> = text
         .split('`')
         .skip(1)

@@ -8,7 +8,7 @@
 //!
 //! `--cases` is the number of random histories, distributed evenly over all campaigns. Before them,
 //! each campaign takes all histories of a small size, unless `--random-only` is given.
-//! docs/internals/testing.md explains the table. The exit code is 1 if any verdict was wrong.
+//! TESTING.md explains the table. The exit code is 1 if any verdict was wrong.
 
 #![expect(clippy::print_stdout, reason = "this is a command-line tool")]
 #![expect(clippy::disallowed_types, reason = "this is a command-line tool, which measures time")]

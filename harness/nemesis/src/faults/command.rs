@@ -20,7 +20,7 @@ pub const COMMAND: FaultKind = FaultKind {
     about: "Runs a command of the adapter file: an administrative one, such as a compaction, or \
             one that breaks something and later another one that undoes it. Not part of `all`.",
     help: "\
-How: each [[fault]] of the adapter file has a name; see docs/reference/description.md. `any` \
+How: each [[fault]] of the adapter file has a name; see docs/reference/adapter-file.md. `any` \
 picks one, and a step may name one as its variant. An administrative command is given for a \
 random node that answers, again every 100 to 500 ms until the fault heals, and after that until \
 it has succeeded once. Any other has two commands, install and heal, which must end within 30 s.

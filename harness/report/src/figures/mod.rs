@@ -16,7 +16,7 @@
 //! - A verdict rests on evidence. Where the run cannot tell a value exactly, it has two bounds: a
 //!   limit is met if the worse bound meets it, and missed if the better bound misses it.
 //!
-//! `docs/reference/figures.md` has the definitions for users. Times are nanoseconds.
+//! `docs/reference/metrics.md` has the definitions for users. Times are nanoseconds.
 //!
 //! All metrics are computed after the run; during the load the harness only notes drops and stalls
 //! in memory. So measuring adds no system call that would shift the times of a simulated run, and

@@ -487,7 +487,7 @@ fn check_faults(
     if !has_commands && let Some(kind) = faults.iter().find(|kind| kind.needs_adapter()) {
         return Err(BadUsage(format!(
             "the fault {} needs a [[fault]] in the file given by --adapter\n\
-             hint: see docs/reference/description.md#custom-faults",
+             hint: see docs/reference/adapter-file.md#custom-faults",
             kind.name
         )));
     }

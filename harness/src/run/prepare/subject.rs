@@ -45,7 +45,7 @@ impl Subject {
         let entry = entry(name)?;
         let description = systems::description(name).ok_or_else(|| {
             BadUsage(format!(
-                "--system {name} needs --adapter\nhint: docs/reference/description.md"
+                "--system {name} needs --adapter\nhint: docs/reference/adapter-file.md"
             ))
         })?;
         Ok(Subject { entry, description, adapter: None })

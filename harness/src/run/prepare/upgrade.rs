@@ -76,7 +76,7 @@ fn folder_of(description: &Adapter, folder: &Path) -> Result<PathBuf, BadUsage> 
     let name = description.upgrade_program().ok_or_else(|| {
         BadUsage(format!(
             "--upgrade-to does not work for the system {}\n\
-             hint: its adapter file needs a section [upgrade]; see docs/reference/description.md",
+             hint: its adapter file needs a section [upgrade]; see docs/reference/adapter-file.md",
             description.name()
         ))
     })?;

@@ -77,12 +77,12 @@ pub struct RunArgs {
     pub upgrade_to: Option<PathBuf>,
     /// The adapter file of your own system; see `init`
     ///
-    /// A TOML file, or `python-example`; see docs/reference/description.md.
+    /// A TOML file, or `python-example`; see docs/reference/adapter-file.md.
     #[arg(long, value_name = "FILE")]
     pub adapter: Option<PathBuf>,
     /// Real or simulated time and network
     ///
-    /// `simulated` is deterministic simulation: the same seed gives the same history; see docs/concepts/sealed.md.
+    /// `simulated` is deterministic simulation: the same seed gives the same history; see docs/concepts/simulation.md.
     #[arg(long, value_enum, default_value_t = World::Real)]
     #[serde(skip_serializing_if = "World::is_real")]
     pub world: World,

@@ -195,7 +195,7 @@ pub struct RunSpec {
     /// A threshold for a metric, such as 'failover under 2s'; may be repeated
     ///
     /// A missed limit makes the run invalid. Further examples: 'quiet p99 under 50ms', 'write
-    /// availability over 90%', 'recovery after kill under 5s'; see docs/reference/figures.md.
+    /// availability over 90%', 'recovery after kill under 5s'; see docs/reference/metrics.md.
     #[arg(long = "limit", value_parser = value::limit, value_name = "LIMIT")]
     pub limits: Vec<Limit>,
     /// Repeat a simulated run of an earlier release: leave out newer work, whose system calls would move

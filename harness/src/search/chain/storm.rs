@@ -7,7 +7,7 @@
 //! ```
 //!
 //! A storm deposes leaders as above, or has contested elections, or splits five nodes in ever new ways.
-//! docs/reference/performance.md shows what each of these techniques adds. A storm has one or two
+//! harness/exam/README.md shows what each of these techniques adds. A storm has one or two
 //! series of faults, and a series repeats one kind of fault, because many bugs need the same accident
 //! twice. All times are in failovers.
 //!

@@ -153,7 +153,7 @@ impl Checklist {
     pub(super) fn print_optional(&self) {
         if !self.unset.is_empty() {
             let parts = self.unset.join(", ");
-            self.absent("optional parts", &format!("{parts}; see docs/reference/description.md"));
+            self.absent("optional parts", &format!("{parts}; see docs/reference/adapter-file.md"));
         }
     }
 

@@ -1,5 +1,5 @@
 //! Client programs in any language, for a system whose protocol the harness does not speak.
-//! `docs/reference/description.md` is the manual.
+//! `docs/reference/adapter-file.md` is the manual.
 //!
 //! ```text
 //! program.rs   the program: one JSON object a line, a request and its reply
@@ -49,7 +49,7 @@ use super::{
 pub(super) const ENTRY: SystemEntry = SystemEntry {
     name: "command",
     about: "Any system that --adapter FILE describes: the command that starts a node, and a client \
-            program in any language; see docs/reference/description.md.",
+            program in any language; see docs/reference/adapter-file.md.",
     interfaces: Interface::ALL,
     has_own_ports: true,
     version: || Ok("by an adapter".to_owned()),

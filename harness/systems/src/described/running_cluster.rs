@@ -18,7 +18,7 @@ use crate::{Adapter, BoxFuture, Client, Completion, System, SystemEntry, SystemO
 pub(crate) const ENTRY: SystemEntry = SystemEntry {
     name: "external",
     about: "A running cluster that --adapter FILE describes: its addresses, and a client program \
-            or the name of a system with the same protocol; see docs/reference/description.md.",
+            or the name of a system with the same protocol; see docs/reference/adapter-file.md.",
     interfaces: Interface::ALL,
     has_own_ports: false,
     version: || Ok("by an adapter".to_owned()),

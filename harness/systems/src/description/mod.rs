@@ -1,5 +1,5 @@
 //! The description of a system, also called its adapter file. Built-in systems and those of users
-//! have the same format; `docs/reference/description.md` is its manual.
+//! have the same format; `docs/reference/adapter-file.md` is its manual.
 //!
 //! ```text
 //! text ──> sections ──> field_check, template_check ──> Adapter ──> scope: commands and files
@@ -187,7 +187,7 @@ pub enum AdapterError {
         source: std::io::Error,
     },
     /// The file has invalid content.
-    #[error("{path}: {reason}\nhint: docs/reference/description.md has the manual")]
+    #[error("{path}: {reason}\nhint: docs/reference/adapter-file.md has the manual")]
     Malformed {
         /// Path of the file.
         path: String,

@@ -1,4 +1,4 @@
-//! The sections of a description, as they stand in its file. `docs/reference/description.md` explains each field.
+//! The sections of a description, as they stand in its file. `docs/reference/adapter-file.md` explains each field.
 
 use std::collections::BTreeMap;
 use std::fmt;

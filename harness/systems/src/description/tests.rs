@@ -205,7 +205,7 @@ fn mistakes_in_format_1_are_refused() {
     changed(
         "{here}/client.sh",
         "{ip}",
-        "there are {here}\nhint: docs/reference/description.md has the manual",
+        "there are {here}\nhint: docs/reference/adapter-file.md has the manual",
     );
     changed("{node}", "{{ node }}", "needs `format = 2`");
     refused(&format!("{RELEASED}[external]\naddresses = ['10.0.0.1:1']"), &["not both"]);
