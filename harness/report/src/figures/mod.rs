@@ -5,7 +5,7 @@
 //!                                                 ├─> asked     changes of leader, operations at old leaders
 //!                                                 ├─> phases    quiet, under a fault, recovering
 //!                                                 └─> rows      percentiles and availability
-//!                                   Measurement ──> costs, limits, interval_log, and every renderer
+//!                                   Measurement ──> costs, limits, and every output
 //! ```
 //!
 //! Invariants:
@@ -16,7 +16,7 @@
 //! - A verdict rests on evidence. Where the run cannot tell a value exactly, it has two bounds: a
 //!   limit is met if the worse bound meets it, and missed if the better bound misses it.
 //!
-//! `docs/reference/figures.md` has the definitions for users. Times are nanoseconds.
+//! `docs/reference/metrics.md` has the definitions for users. Times are nanoseconds.
 //!
 //! All metrics are computed after the run; during the load the harness only notes drops and stalls
 //! in memory. So measuring adds no system call that would shift the times of a simulated run, and
@@ -38,8 +38,8 @@ mod outages;
 mod percentile;
 mod phases;
 mod recovery;
-mod released;
 mod rows;
+pub(crate) mod script_fields;
 mod slowdown;
 #[cfg(test)]
 mod tests;
@@ -60,7 +60,6 @@ pub(crate) use self::outages::leader_of;
 pub use self::outages::{FaultFigures, LeaderChange, Outage};
 pub use self::percentile::{Latency, Percentile, Percentiles};
 use self::phases::Situation;
-pub(crate) use self::released::of_windows;
 pub use self::rows::{ClientGroup, ErrorCount, Operations, Phase, Row, Scope};
 use crate::recorded_run::RecordedRun;
 use crate::results::{RunFacts, RunInfo};

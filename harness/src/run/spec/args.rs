@@ -24,8 +24,8 @@ use crate::usage::{bytes, duration};
 pub enum World {
     /// The time and network of this machine.
     Real,
-    /// Deterministic simulation, which a seed repeats exactly. `simulated` is an alias.
-    #[value(alias = "simulated")]
+    /// Deterministic simulation, which a seed repeats exactly.
+    #[value(name = "simulated", alias = "sealed")]
     #[serde(alias = "simulated")]
     Sealed,
 }
@@ -132,12 +132,12 @@ pub struct RunSpec {
     pub upgrade_to: Option<PathBuf>,
     /// The adapter file of your own system; see `init`
     ///
-    /// A TOML file, or `python-example`; see docs/reference/description.md.
+    /// A TOML file, or `python-example`; see docs/reference/adapter-file.md.
     #[arg(long, value_name = "FILE")]
     pub adapter: Option<PathBuf>,
     /// Real or simulated time and network
     ///
-    /// `simulated` (or `sealed`) is deterministic simulation: the same seed gives the same history; see docs/concepts/sealed.md.
+    /// `simulated` is deterministic simulation: the same seed gives the same history; see docs/concepts/simulation.md.
     #[arg(long, value_enum, default_value_t = World::Real)]
     pub world: World,
     /// Log every system call of a simulated run, with its data
@@ -356,7 +356,7 @@ pub struct RunSpec {
     /// A threshold for a metric, such as 'failover under 2s'; may be repeated
     ///
     /// A missed limit makes the run invalid. Further examples: 'quiet p99 under 50ms', 'write
-    /// availability over 90%', 'recovery after kill under 5s'; see docs/reference/figures.md.
+    /// availability over 90%', 'recovery after kill under 5s'; see docs/reference/metrics.md.
     #[arg(long = "limit", value_parser = value::limit, value_name = "LIMIT")]
     pub limits: Vec<Limit>,
     /// The records that a simulated run makes, as `hunt`, `trace` and `why` ask for them
