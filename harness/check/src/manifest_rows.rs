@@ -83,10 +83,7 @@ pub(crate) fn rows(text: &str) -> anyhow::Result<Vec<Row>> {
         return Err(anyhow!("line {number}: expected the header, got a row above it"));
     }
     let mut rows = Vec::new();
-    for (number, line) in lines[start + 1..]
-        .iter()
-        .filter(|(_, line)| names(line.trim_start_matches('\u{feff}')) != header)
-    {
+    for (number, line) in lines[start + 1..].iter().filter(|(_, line)| names(line) != header) {
         let cells = dialect.cells(line);
         let cell = |position: usize| {
             cells.get(position).ok_or_else(|| {

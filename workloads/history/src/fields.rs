@@ -1,4 +1,4 @@
-//! A line of JSON with any fields: slower than `scan`, which reads the usual lines.
+//! Parses a line of JSON into the fields of an event.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -9,10 +9,35 @@ use smol_str::SmolStr;
 
 use super::clients::number;
 use super::names::Names;
-use super::scan::{Line, Who};
 use super::times::Times;
 use super::unread::{self, Known, Unread};
 use super::{EventKind, Float, Value};
+
+/// The names of the fields of an event.
+const FIELDS: [&str; 10] =
+    ["index", "time", "scheduled", "process", "type", "f", "key", "value", "error", "node"];
+
+/// The fields of a line; a missing one is none.
+pub(super) struct Line {
+    pub(super) index: Option<i64>,
+    pub(super) time: Option<u64>,
+    pub(super) scheduled: Option<u64>,
+    pub(super) process: Who,
+    pub(super) kind: EventKind,
+    pub(super) f: SmolStr,
+    pub(super) key: Option<Value>,
+    pub(super) value: Value,
+    pub(super) error: Option<SmolStr>,
+    pub(super) node: Option<SmolStr>,
+}
+
+/// The process of a line.
+pub(super) enum Who {
+    /// A client with a number.
+    Number(u64),
+    /// The nemesis, or a client with a name.
+    Name(SmolStr),
+}
 
 /// A line that is no event.
 pub(super) enum Unfit {
@@ -37,7 +62,7 @@ impl<'de> Deserialize<'de> for Object {
             }
 
             fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Object, A::Error> {
-                let mut fields = Vec::with_capacity(8);
+                let mut fields = Vec::with_capacity(FIELDS.len());
                 while let Some(field) = map.next_entry()? {
                     fields.push(field);
                 }
@@ -50,30 +75,27 @@ impl<'de> Deserialize<'de> for Object {
 }
 
 /// Parses a line whose fields may have other names.
-pub(super) fn any_line(
+pub(super) fn parse_line(
     line: &[u8],
     names: &Names,
     times: &mut Times,
     unread: &mut Unread,
 ) -> Result<Line, Unfit> {
     let Object(fields) = serde_json::from_slice(&with_exact_numbers(line)).map_err(Unfit::Json)?;
-    let mut others = names.choose(fields);
-    let mut take = |name: &'static str| {
-        let mut found = None;
-        while let Some(position) = others.iter().position(|(theirs, _)| theirs == name) {
-            let (_, value) = others.remove(position);
-            if found.replace(value).is_some() {
-                return Err(Unfit::Field(name, format!("a second `{name}`")));
-            }
+    let mut known: [Option<Value>; FIELDS.len()] = Default::default();
+    let mut others = Vec::new();
+    for (name, value) in names.choose(fields) {
+        let Some(position) = FIELDS.iter().position(|field| *field == name.as_str()) else {
+            others.push((name, value));
+            continue;
+        };
+        if known[position].replace(value).is_some() {
+            return Err(Unfit::Field(FIELDS[position], format!("a second `{name}`")));
         }
-        Ok(found)
-    };
-    let index = take("index")?.as_ref().map(index).transpose()?.flatten();
-    let time = take("time")?;
-    let scheduled = take("scheduled")?.and_then(|time| time.as_u64());
-    let (process, kind, f) = (take("process")?, take("type")?, take("f")?);
-    let (key, value) = (take("key")?, take("value")?);
-    let (error, node) = (take("error")?, take("node")?);
+    }
+    let [position, time, scheduled, process, kind, f, key, value, error, node] = known;
+    let index = position.as_ref().map(index).transpose()?.flatten();
+    let scheduled = scheduled.and_then(|time| time.as_u64());
     let missing = |name| {
         let names = others.iter().map(|(name, value)| (name.as_str(), value));
         Unfit::Field(name, format!("missing field `{name}`{}", unread::hint(name, names)))

@@ -3,10 +3,9 @@
 use std::io::{self, BufRead, Read, Write};
 
 use super::clients::Clients;
-use super::fields::{Unfit, any_line};
+use super::fields::{Line, Unfit, Who, parse_line};
 use super::names::Names;
 use super::objects::{Objects, Part, is_multiline};
-use super::scan::{Line, Scanner, Who};
 use super::source::{EVENT_BYTES_MAX, too_long};
 use super::times::Times;
 use super::unread::Unread;
@@ -27,7 +26,6 @@ pub struct JsonlReader<R> {
     source: R,
     tail: TruncatedTail,
     buffer: Vec<u8>,
-    scanner: Scanner,
     line: u64,
     position: u64,
     truncated: Option<u64>,
@@ -47,7 +45,6 @@ impl<R: BufRead> JsonlReader<R> {
             source,
             tail,
             buffer: Vec::new(),
-            scanner: Scanner::default(),
             line: 0,
             position: 0,
             truncated: None,
@@ -72,12 +69,7 @@ impl<R: BufRead> JsonlReader<R> {
 
     /// Parses the event in the buffer, which contains line `self.line`.
     fn parse(&mut self) -> Result<Option<Event>, ReadError> {
-        let has_usual_names = self.names.fields.is_empty();
-        let line = match has_usual_names.then(|| self.scanner.line(&self.buffer)).flatten() {
-            Some(line) => Ok(Some(Line { time: self.times.read_whole(line.time), ..line })),
-            None => self.unusual_line(),
-        };
-        let line = match line {
+        let line = match self.fields() {
             Err(ReadError::Truncated { line, .. }) if self.tail == TruncatedTail::Tolerate => {
                 self.truncated = Some(line);
                 None
@@ -90,12 +82,10 @@ impl<R: BufRead> JsonlReader<R> {
         Ok(Some(event))
     }
 
-    /// Parses any line, which ends with a newline if it is complete. None if it is blank.
-    fn unusual_line(&mut self) -> Result<Option<Line>, ReadError> {
+    /// Parses the line, which ends with a newline if it is complete. None if it is blank.
+    fn fields(&mut self) -> Result<Option<Line>, ReadError> {
         let complete = self.buffer.last() == Some(&b'\n');
         let text = self.buffer.trim_ascii_end();
-        // Each of the files that were appended to one another may have a byte-order mark.
-        let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
         let begins = text.trim_ascii_start();
         if begins.is_empty() || COMMENTS.iter().any(|sign| begins.starts_with(sign)) {
             return Ok(None);
@@ -104,7 +94,7 @@ impl<R: BufRead> JsonlReader<R> {
             let expected = EXPECTED.to_owned();
             Err(ReadError::Malformed { line: self.line, column, expected, got })
         };
-        match any_line(text, &self.names, &mut self.times, &mut self.unread) {
+        match parse_line(text, &self.names, &mut self.times, &mut self.unread) {
             Ok(line) => Ok(Some(line)),
             Err(Unfit::Field(name, got)) => {
                 let name = format!("\"{name}\"");
@@ -244,54 +234,4 @@ pub fn read_events<R: BufRead>(
     let mut reader = JsonlReader::new(source, tail);
     let events = reader.by_ref().collect::<Result<Vec<_>, _>>()?;
     Ok((events, reader.truncated_line()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const DAMAGE: &[u8] = b"0123456789,:\"[]{}-e.nul \\";
-
-    /// A line about a register, a map, or a list that grows from line to line.
-    fn line(index: usize) -> Vec<u8> {
-        let list: Vec<usize> = (0..index / 5 % 40).map(|element| element * 7).collect();
-        let (f, value) = match index % 5 {
-            0 => ("write", format!("{index}")),
-            1 => ("cas", format!("[{index},null]")),
-            2 => ("transfer", format!(r#"{{"from":1,"to":2,"amount":{index}}}"#)),
-            3 => ("read", format!("{list:?}")),
-            _ => ("txn", format!(r#"[["r",{},{list:?}],["append","x",{index}]]"#, index % 3)),
-        };
-        let kind = ["invoke", "ok", "fail", "info"][index % 4];
-        format!(
-            r#"{{"index":{index},"time":{index}000,"process":{},"type":"{kind}","f":"{f}","key":{},"value":{value}}}"#,
-            index % 7,
-            index % 2,
-        )
-        .into_bytes()
-    }
-
-    /// Typical lines, intact and with some damaged bytes.
-    #[test]
-    fn the_usual_way_reads_what_any_line_means() {
-        use rand::{RngExt, SeedableRng};
-
-        let mut rng = rand_chacha::ChaCha8Rng::seed_from_u64(1);
-        let mut scanner = Scanner::default();
-        let (mut usual, mut damaged) = (0, 0);
-        for mut line in (0..2_000).map(line) {
-            for _ in 0..20 {
-                if let Some(scanned) = scanner.line(&line) {
-                    let (times, unread) = (&mut Times::default(), &mut Unread::default());
-                    let read = any_line(&line, &Names::default(), times, unread);
-                    assert_eq!(Some(scanned), read.ok());
-                    usual += 1;
-                }
-                let place = rng.random_range(0..line.len());
-                line[place] = DAMAGE[rng.random_range(0..DAMAGE.len())];
-                damaged += 1;
-            }
-        }
-        assert!(usual > 1_000 && usual < damaged, "{usual} of {damaged}");
-    }
 }

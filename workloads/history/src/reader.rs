@@ -147,7 +147,7 @@ impl<'a> EventReader<'a> {
     /// table, except for reads and writes.
     pub fn keeping_false(mut self) -> Self {
         if let AnyReader::Table(reader) = &mut self.reader {
-            reader.keep_answers();
+            reader.keeps_answers = true;
         }
         self.keeps_false = true;
         self
@@ -271,6 +271,12 @@ impl Iterator for EventReader<'_> {
             AnyReader::Etcd(reader) => (reader.next()?, 0),
             AnyReader::Ready(events) => (Ok(events.next()?), 0),
         };
+        if let Some(time) = self.times().and_then(|times| times.of_unclear_day.as_ref()) {
+            let expected = "times of day within 12 hours".to_owned();
+            let got = format!("{time}\nhint: the times may pass midnight; add their dates");
+            self.reader = AnyReader::Ready(Vec::new().into_iter());
+            return Some(Err(ReadError::Malformed { line, column: 1, expected, got }));
+        }
         let event = event.map(|mut event| {
             self.names.translate(&mut event);
             event

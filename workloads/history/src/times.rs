@@ -4,11 +4,13 @@
 //! count seconds, or a smaller unit if seconds would not fit. So the unit can change while a file is
 //! read, and whoever keeps earlier times must [`rescale`] them.
 
-use super::midnight::Days;
 use super::{Float, Value};
 
 /// The units of a file with fractions in nanoseconds, in the order in which they are tried.
 const UNITS: [u64; 4] = [1_000_000_000, 1_000_000, 1_000, 1];
+
+/// Times of day that are further apart may lie on both sides of midnight.
+const HALF_DAY: u64 = 12 * 3_600 * 1_000_000_000;
 
 /// A form of times. Those of different forms cannot be compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,7 +36,10 @@ pub(super) struct Times {
     latest: u64,
     /// Whether a time is before that of an earlier line.
     go_back: bool,
-    pub(super) days: Days,
+    /// The earliest and the latest time without a date.
+    day: (u64, u64),
+    /// The first time without a date that may belong to another day than the earlier ones.
+    pub(super) of_unclear_day: Option<Value>,
 }
 
 impl Default for Times {
@@ -48,7 +53,8 @@ impl Default for Times {
             greatest: 0,
             latest: 0,
             go_back: false,
-            days: Days::default(),
+            day: (u64::MAX, 0),
+            of_unclear_day: None,
         }
     }
 }
@@ -69,13 +75,6 @@ impl Times {
     /// The time of an event in nanoseconds. None if it is unknown, which Jepsen writes as -1.
     pub(super) fn read(&mut self, time: Option<&Value>) -> Option<u64> {
         let read = time.and_then(|time| self.nanoseconds(time));
-        self.note_time(read)
-    }
-
-    /// The same for a time that is an integer.
-    #[inline]
-    pub(super) fn read_whole(&mut self, time: Option<u64>) -> Option<u64> {
-        let read = time.and_then(|time| self.number(time, None));
         self.note_time(read)
     }
 
@@ -112,11 +111,13 @@ impl Times {
         if !self.has_form(form, || time.clone()) {
             return None;
         }
-        let placed = if form == Form::TimeOfDay { self.days.place(read) } else { Some(read) };
-        if placed.is_none() {
-            self.unreadable.get_or_insert_with(|| (time.clone(), "may be of the day before"));
+        if form == Form::TimeOfDay {
+            self.day = (self.day.0.min(read), self.day.1.max(read));
+            if self.day.1 - self.day.0 > HALF_DAY {
+                self.of_unclear_day.get_or_insert_with(|| time.clone());
+            }
         }
-        placed.and_then(|placed| scaled(placed, None, 1))
+        Some(read)
     }
 
     #[inline]
@@ -147,14 +148,14 @@ impl Times {
         is_same
     }
 
-    /// A note about times that could not be read, are missing, or pass midnight.
+    /// A note about times that could not be read, or are missing.
     pub(super) fn note(&self) -> Option<String> {
         if self.unreadable.is_none() && self.go_back && !self.are_complete {
             let note =
                 "times go back, and some events have none: only the order of the lines counts";
             return Some(note.to_owned());
         }
-        let Some((time, flaw)) = &self.unreadable else { return self.days.note() };
+        let (time, flaw) = self.unreadable.as_ref()?;
         Some(format!("the time {time} {flaw}: only the order of the lines counts"))
     }
 }
@@ -175,15 +176,6 @@ fn parts(time: &Value) -> Option<(u64, Option<f64>)> {
 fn scaled(whole: u64, fraction: Option<f64>, unit: u64) -> Option<u64> {
     let rest = fraction.map_or(0, |fraction| (fraction * unit as f64).round() as u64);
     whole.checked_mul(unit)?.checked_add(rest).filter(|&time| time <= i64::MAX as u64)
-}
-
-/// The nanoseconds since midnight, if a text is a time without a date.
-pub(super) fn time_of_day(text: &str) -> Option<u64> {
-    if text.parse::<Value>().is_ok() {
-        return None;
-    }
-    let (time, _) = date(text).filter(|(_, form)| *form == Form::TimeOfDay)?;
-    time.try_into().ok()
 }
 
 /// A date or a time of day in nanoseconds. Without a time zone, it is in UTC.

@@ -56,9 +56,8 @@ const TWO: &str = r#"{"process":0,"type":"invoke","f":"write","value":1}
 {"process":1,"type":"ok","f":"read","value":1}
 "#;
 
-fn utf_16(text: &str, is_big: bool, has_mark: bool) -> Vec<u8> {
-    let mark = if has_mark { "\u{feff}" } else { "" };
-    let units = mark.encode_utf16().chain(text.encode_utf16());
+fn utf_16(text: &str, is_big: bool) -> Vec<u8> {
+    let units = "\u{feff}".encode_utf16().chain(text.encode_utf16());
     units.flat_map(|it| if is_big { it.to_be_bytes() } else { it.to_le_bytes() }).collect()
 }
 
@@ -87,12 +86,10 @@ fn encodings_and_line_ends_do_not_matter() {
             format!("\u{feff}{text}").into_bytes(),
             text.replace('\n', "\r\n").into_bytes(),
             text.replace('\n', "\r").into_bytes(),
-            utf_16(text, false, true),
-            utf_16(text, true, true),
-            utf_16(text, false, false),
-            utf_16(text, true, false),
+            utf_16(text, false),
+            utf_16(text, true),
             gzip(text.as_bytes()),
-            gzip(&utf_16(text, false, true)),
+            gzip(&utf_16(text, false)),
         ];
         for (number, bytes) in variants.iter().enumerate() {
             let actual = read_with(bytes, OPTIONS, Names::default());
@@ -104,13 +101,9 @@ fn encodings_and_line_ends_do_not_matter() {
 #[test]
 fn what_is_not_text_is_named() {
     let said = |bytes: &[u8]| read_with(bytes, OPTIONS, Names::default());
-    assert_eq!(
-        said(b"JEPSEN\0\0\x01\0"),
-        "line 1: expected a history, got a binary store of Jepsen\nhint: history.edn, history.txt \
-        or jepsen.log in the same folder has the same history"
-    );
-    assert!(said(b"\x28\xb5\x2f\xfd\0\0").contains("hint: pipe `zstd -dc FILE` into `check -`"));
-    assert!(said(b"\x01\0\0\0\x02").contains("got binary data"));
+    assert!(said(b"JEPSEN\0\0\x01\0").contains("in a store of Jepsen, use history.edn"));
+    assert!(said(b"\x28\xb5\x2f\xfd\0\0").contains("got binary data"));
+    assert!(said(&utf_16(TWO, false)[2..]).contains("UTF-16 with a byte-order mark"));
 }
 
 #[test]

@@ -143,13 +143,6 @@ impl Header {
         self.columns.iter().find(|(known, _)| *known == field).map(|(_, column)| *column)
     }
 
-    /// Takes the column of results for that of outcomes.
-    pub(super) fn read_results_as_types(&mut self) {
-        for (field, _) in self.columns.iter_mut().filter(|(field, _)| *field == "result") {
-            *field = "type";
-        }
-    }
-
     /// Whether each row is a whole operation, and not an event.
     pub(super) fn has_operations(&self) -> bool {
         self.column("start").or(self.column("end")).is_some()

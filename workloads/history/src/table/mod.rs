@@ -6,6 +6,7 @@
 //! ```
 //!
 //! Events are read one at a time. Operations are read together, and their events sorted by time.
+//! The meaning of a cell never depends on other rows: a cell with two meanings is refused.
 
 mod header;
 mod outcomes;
@@ -17,16 +18,15 @@ use std::vec;
 use smol_str::SmolStr;
 
 use crate::clients::{Clients, number};
-use crate::midnight::Days;
 use crate::names::Names;
 use crate::source::{ReadError, quoted};
 use crate::spans::{self, Span};
-use crate::times::{Times, rescale, time_of_day};
+use crate::times::{Times, rescale};
 use crate::unpack::Source;
 use crate::{Event, EventKind, Process, Value};
 use header::Header;
 pub(super) use header::delimiter;
-use outcomes::{Results, is_no_error};
+use outcomes::is_no_error;
 use rows::{Row, Rows};
 use spellings::{Spellings, is_marker};
 
@@ -43,7 +43,8 @@ pub(super) struct TableReader<'a> {
     ready: Option<vec::IntoIter<Event>>,
     position: u64,
     spellings: Spellings,
-    results: Results,
+    /// Whether results such as `refused` are left to a model that may judge them.
+    pub(super) keeps_answers: bool,
     pub(super) line: u64,
     pub(super) clients: Clients,
     pub(super) names: Names,
@@ -55,6 +56,7 @@ struct Cells<'r> {
     row: &'r Row,
     header: &'r Header,
     has_decimal_commas: bool,
+    keeps_answers: bool,
     /// The usual name of the function.
     function: SmolStr,
 }
@@ -68,7 +70,7 @@ impl<'a> TableReader<'a> {
             ready: None,
             position: 0,
             spellings: Spellings::default(),
-            results: Results::default(),
+            keeps_answers: false,
             line: 0,
             clients: Clients::default(),
             names: Names::default(),
@@ -76,22 +78,17 @@ impl<'a> TableReader<'a> {
         }
     }
 
-    /// Leaves results such as `refused` to a model that may judge them.
-    pub(super) fn keep_answers(&mut self) {
-        self.results.keeps_answers = true;
-    }
-
     /// Notes about the columns and the cells.
     pub(super) fn notes(&self) -> Vec<String> {
         let columns = self.header.iter().flat_map(Header::notes);
-        columns.chain(self.results.notes()).chain(self.spellings.notes()).collect()
+        columns.chain(self.spellings.note.clone()).collect()
     }
 
     fn event(&mut self) -> Result<Option<Event>, ReadError> {
         if let Some(events) = &mut self.ready {
             return Ok(events.next());
         }
-        let mut header = match self.header.take() {
+        let header = match self.header.take() {
             Some(header) => header,
             None => {
                 let Some(row) = self.rows.next()? else { return Ok(None) };
@@ -101,7 +98,7 @@ impl<'a> TableReader<'a> {
             }
         };
         let event = if header.has_operations() {
-            let events = self.operations(&mut header)?;
+            let events = self.operations(&header)?;
             self.ready.insert(events.into_iter()).next()
         } else {
             self.row(&header)?.map(|row| self.event_of(&row, &header)).transpose()?
@@ -115,7 +112,7 @@ impl<'a> TableReader<'a> {
         while let Some(row) = self.rows.next()? {
             self.line = row.line;
             // Tables that were appended to one another repeat their header.
-            let cells = || row.cells.iter().map(|cell| cell.trim().trim_start_matches('\u{feff}'));
+            let cells = || row.cells.iter().map(str::trim);
             if cells().eq(header.names.iter().map(SmolStr::as_str)) {
                 continue;
             }
@@ -135,7 +132,8 @@ impl<'a> TableReader<'a> {
     fn cells<'r>(&self, row: &'r Row, header: &'r Header) -> Cells<'r> {
         let function = header.column("f").and_then(|column| row.cells.get(column.position));
         let function = self.names.usual_function(function.unwrap_or_default().trim()).into();
-        Cells { row, header, has_decimal_commas: self.rows.delimiter == b';', function }
+        let has_decimal_commas = self.rows.delimiter == b';';
+        Cells { row, header, has_decimal_commas, keeps_answers: self.keeps_answers, function }
     }
 
     /// The result of a row; none for an empty cell. A read with a marker there may have its result as
@@ -143,23 +141,21 @@ impl<'a> TableReader<'a> {
     fn result(&mut self, cells: &Cells<'_>) -> Result<Option<Value>, ReadError> {
         let text = cells.text("result");
         let value = self.spellings.value(cells, "result")?;
-        let is_empty = text.is_empty() || cells.is_query() && self.spellings.is_missing(text);
+        let is_empty = text.is_empty() || cells.is_query() && is_marker(text);
         Ok((!is_empty).then_some(value))
     }
 
     fn event_of(&mut self, row: &Row, header: &Header) -> Result<Event, ReadError> {
         let cells = self.cells(row, header);
         let kind = cells.kind()?;
-        match kind {
-            EventKind::Invoke => self.spellings.learn(&cells)?,
-            EventKind::Ok => self.results.expect_success(&cells, &self.spellings)?,
-            EventKind::Fail | EventKind::Info => {}
+        if kind == EventKind::Ok {
+            cells.expect_success()?;
         }
         let process = cells.process(kind, &mut self.clients)?;
         let mut event = cells.event(kind, process, self.spellings.value(&cells, "value")?)?;
-        if kind != EventKind::Invoke
-            && let Some(result) = self.result(&cells)?
-        {
+        if kind == EventKind::Invoke {
+            self.spellings.check(&cells, &event)?;
+        } else if let Some(result) = self.result(&cells)? {
             event.value = result;
         }
         event.time = cells.time("time", &mut self.times)?.unwrap_or(0);
@@ -169,23 +165,9 @@ impl<'a> TableReader<'a> {
     }
 
     /// The events of all remaining rows, each of which is an operation.
-    fn operations(&mut self, header: &mut Header) -> Result<Vec<Event>, ReadError> {
-        let mut rows = Vec::new();
+    fn operations(&mut self, header: &Header) -> Result<Vec<Event>, ReadError> {
+        let mut spans: Vec<Span> = Vec::new();
         while let Some(row) = self.row(header)? {
-            rows.push(row);
-        }
-        let is_outcome = |row| EventKind::named(self.cells(row, header).text("result")).is_some();
-        if header.column("type").is_none() && rows.iter().all(is_outcome) {
-            header.read_results_as_types();
-        }
-        for row in &rows {
-            let cells = self.cells(row, header);
-            self.spellings.learn(&cells)?;
-            self.results.learn(&cells);
-        }
-        self.times.days = self.days(&rows, header)?;
-        let mut spans: Vec<Span> = Vec::with_capacity(rows.len());
-        for row in rows {
             let unit = self.times.unit();
             let span = self.span(&row, header)?;
             if self.times.unit() != unit {
@@ -200,30 +182,11 @@ impl<'a> TableReader<'a> {
         spans::events(spans)
     }
 
-    /// The days of the rows, if their times have no date.
-    fn days(&self, rows: &[Row], header: &Header) -> Result<Days, ReadError> {
-        let places = rows.iter().flat_map(|row| [(row, "start"), (row, "end")]);
-        let time = |&(row, field): &(&Row, &str)| {
-            time_of_day(self.cells(row, header).text(field).trim_matches('"'))
-        };
-        if places.clone().next().as_ref().and_then(time).is_none() {
-            return Ok(Days::default());
-        }
-        let (places, times): (Vec<_>, Vec<u64>) =
-            places.filter_map(|place| Some((place, time(&place)?))).unzip();
-        Days::of_all(&times).map_err(|position| {
-            let (row, field) = places[position];
-            let hint = "hint: the times may pass midnight; add their dates";
-            self.cells(row, header).unclear(field, "a time whose day is clear", hint)
-        })
-    }
-
     fn span(&mut self, row: &Row, header: &Header) -> Result<Span, ReadError> {
         let cells = self.cells(row, header);
         let has_end = !matches!(cells.value("end")?, Value::Null | Value::Int(-1));
         let has_types = header.column("type").is_some();
-        let outcome =
-            if has_types { None } else { self.results.outcome(&cells, &self.spellings)? };
+        let outcome = if has_types { None } else { cells.outcome()? };
         let told = cells.text(if outcome.is_some() { "result" } else { "type" });
         let kind = match outcome {
             Some(kind) => kind,
@@ -234,7 +197,7 @@ impl<'a> TableReader<'a> {
             None => EventKind::Info,
         };
         if has_types && kind == EventKind::Ok {
-            self.results.expect_success(&cells, &self.spellings)?;
+            cells.expect_success()?;
         }
         if kind == EventKind::Invoke || kind == EventKind::Ok && !has_end {
             let expected = "an operation that is `ok` and has an end, or is `fail` or `info`";
@@ -254,6 +217,7 @@ impl<'a> TableReader<'a> {
         let end = if has_end { Some(time("end")?) } else { None };
         let start = time("start")?;
         let event = cells.event(kind, process, self.spellings.value(&cells, "value")?)?;
+        self.spellings.check(&cells, &event)?;
         let mut completion = Event { time: end.unwrap_or(start), ..event };
         let mut invocation =
             Event { time: start, kind: EventKind::Invoke, error: None, ..completion.clone() };
@@ -263,7 +227,6 @@ impl<'a> TableReader<'a> {
             completion.value = result;
         } else if cells.is_query() {
             if header.column("result").is_some()
-                && outcome.is_none()
                 && kind == EventKind::Ok
                 && !completion.value.is_null()
             {

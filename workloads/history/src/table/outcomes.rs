@@ -1,7 +1,7 @@
 //! Outcomes in the words of other programs, as the `type` of a row or among its results.
 
 use super::Cells;
-use super::spellings::{Spellings, is_marker};
+use super::spellings::is_marker;
 use crate::EventKind;
 use crate::source::ReadError;
 
@@ -40,7 +40,7 @@ const HINT: &str = "hint: `fail` is for an operation that surely had no effect, 
     may have had one";
 
 /// The outcome that a word stands for.
-pub(super) fn named(word: &str) -> Option<EventKind> {
+fn named(word: &str) -> Option<EventKind> {
     let letters = || word.bytes().filter(|byte| !b":_- ".contains(byte));
     let is = |known: &&str| letters().map(|byte| byte.to_ascii_lowercase()).eq(known.bytes());
     WORDS.iter().find(|(_, words)| words.iter().any(is)).map(|(kind, _)| *kind)
@@ -62,129 +62,59 @@ fn truth(cell: &str) -> Option<bool> {
 impl Cells<'_> {
     /// The type of the row.
     pub(super) fn kind(&self) -> Result<EventKind, ReadError> {
-        match EventKind::named(self.text("type")) {
-            Some(kind) => Ok(kind),
-            None => self.outcome("type"),
-        }
-    }
-
-    fn outcome(&self, field: &str) -> Result<EventKind, ReadError> {
-        let text = self.text(field);
-        match (named(text), truth(text)) {
+        let text = self.text("type");
+        match (EventKind::named(text).or_else(|| named(text)), truth(text)) {
             (Some(kind), _) => Ok(kind),
             (None, Some(true)) => Ok(EventKind::Ok),
             (None, Some(false)) if !self.value("error")?.is_null() => Ok(EventKind::Info),
             (None, Some(false)) if matches!(self.function(), "read" | "cas") => Ok(EventKind::Fail),
-            _ => Err(self.unclear(field, "`invoke`, `ok`, `fail` or `info`", HINT)),
-        }
-    }
-}
-
-/// Tells outcomes from values in the column `result`.
-#[derive(Debug, Default)]
-pub(super) struct Results {
-    /// Whether the model may judge answers such as `refused`. Then only reads and writes have outcomes.
-    pub(super) keeps_answers: bool,
-    /// Whether a write has an outcome as its result.
-    has_outcomes: bool,
-    /// Whether a write has true or false as its result.
-    has_truths: bool,
-    /// Whether a read has a value as its result.
-    has_values: bool,
-    /// The first result that was taken for an outcome.
-    outcome: Option<String>,
-    /// The first result that looks like a failure, and was left to the model.
-    answer: Option<String>,
-}
-
-impl Results {
-    /// Looks at a row, before any is read.
-    pub(super) fn learn(&mut self, cells: &Cells<'_>) {
-        let result = cells.text("result");
-        if cells.is_query() {
-            let is_word = named(result).is_some() || truth(result).is_some() || is_marker(result);
-            self.has_values |= !result.is_empty() && !is_word;
-        } else if cells.function() == "write" && result != cells.text("value") {
-            self.has_outcomes |= named(result).is_some();
-            self.has_truths |= truth(result).is_some();
+            _ => Err(self.unclear("type", "`invoke`, `ok`, `fail` or `info`", HINT)),
         }
     }
 
-    /// The outcome in the result of a row that has no type. None if the result is a value.
-    pub(super) fn outcome(
-        &mut self,
-        cells: &Cells<'_>,
-        spellings: &Spellings,
-    ) -> Result<Option<EventKind>, ReadError> {
-        const OWN_COLUMN: &str = "hint: with the outcomes in a column `type`, results are values";
-        let result = cells.text("result");
-        let function = cells.function();
-        let word = named(result);
-        let is_plain = matches!(function, "read" | "write");
-        if self.keeps_answers && !is_plain {
-            if word.is_some_and(|kind| kind != EventKind::Ok) {
-                self.answer.get_or_insert_with(|| format!("`{result}` of {function}"));
-            }
+    /// Whether a word in `result` may be an outcome. It is a value if it repeats the argument, or
+    /// if the model judges the answers of this function.
+    fn may_have_outcome(&self) -> bool {
+        let is_plain = matches!(self.function(), "read" | "write");
+        (is_plain || !self.keeps_answers) && self.text("result") != self.text("value")
+    }
+
+    /// The outcome in `result`, for a table without types. None if the result is a value.
+    pub(super) fn outcome(&self) -> Result<Option<EventKind>, ReadError> {
+        if !self.may_have_outcome() {
             return Ok(None);
         }
-        if spellings.is_written(result) {
-            if self.has_outcomes && word.is_some_and(|kind| kind != EventKind::Ok) {
-                let expected = "an outcome or a value, but no word that is both,";
-                return Err(cells.unclear("result", expected, OWN_COLUMN));
+        let result = self.text("result");
+        let is_acknowledged = ACKNOWLEDGED.contains(&self.function());
+        let is_unclear = match named(result) {
+            Some(kind) if is_acknowledged => return Ok(Some(kind)),
+            Some(_) => true,
+            None if truth(result).is_some() => self.function() == "write",
+            None => {
+                is_acknowledged
+                    && !self.keeps_answers
+                    && !is_marker(result)
+                    && self.value("result")?.as_str().is_some()
+                    && self.value("error")?.is_null()
             }
-            return Ok(None);
+        };
+        if is_unclear {
+            let hint = "hint: add a column `type` with `ok`, `fail` or `info`, or pass --field \
+                type=result if the column has only outcomes";
+            return Err(self.unclear("result", "a value that cannot be an outcome", hint));
         }
-        let has_written_truths = spellings.is_written("true") || spellings.is_written("false");
-        let is_truth =
-            is_plain && self.has_truths && !has_written_truths && truth(result).is_some();
-        if word.is_none() && !is_truth {
-            let may_be_outcome = ACKNOWLEDGED.contains(&function)
-                && !self.keeps_answers
-                && !is_marker(result)
-                && cells.value("result")?.as_str().is_some_and(|text| !spellings.is_written(text))
-                && cells.value("error")?.is_null();
-            if may_be_outcome {
-                let hints = format!("{HINT}\n{OWN_COLUMN}");
-                return Err(cells.unclear("result", "`ok`, `fail`, `info` or a value", &hints));
-            }
-            return Ok(None);
-        }
-        let kind = cells.outcome("result")?;
-        let lacks_value = cells.is_query() && cells.text("value").is_empty();
-        if kind == EventKind::Ok && lacks_value && self.has_values {
-            return Err(cells.unclear("result", &format!("the value of {function}"), OWN_COLUMN));
-        }
-        self.outcome.get_or_insert_with(|| format!("`{result}` on line {}", cells.row.line));
-        Ok(Some(kind))
+        Ok(None)
     }
 
     /// Refuses a change whose type is `ok`, and whose result says the opposite.
-    pub(super) fn expect_success(
-        &self,
-        cells: &Cells<'_>,
-        spellings: &Spellings,
-    ) -> Result<(), ReadError> {
-        let result = cells.text("result");
-        let is_judged = match cells.function() {
-            "write" => true,
-            function => ACKNOWLEDGED.contains(&function) && !self.keeps_answers,
-        };
-        if is_judged
-            && named(result).is_some_and(|kind| kind != EventKind::Ok)
-            && !spellings.is_written(result)
+    pub(super) fn expect_success(&self) -> Result<(), ReadError> {
+        if self.may_have_outcome()
+            && ACKNOWLEDGED.contains(&self.function())
+            && named(self.text("result")).is_some_and(|kind| kind != EventKind::Ok)
         {
             let hint = "hint: the outcome belongs into the column `type`";
-            return Err(cells.unclear("result", "no other outcome than the type `ok`", hint));
+            return Err(self.unclear("result", "no other outcome than the type `ok`", hint));
         }
         Ok(())
-    }
-
-    /// Notes about results that look like outcomes.
-    pub(super) fn notes(&self) -> impl Iterator<Item = String> {
-        let outcome = self.outcome.iter();
-        let outcome = outcome.map(|first| format!("results such as {first} are read as outcomes"));
-        outcome.chain(self.answer.iter().map(|first| {
-            format!("results such as {first} are values; only a column `type` makes them outcomes")
-        }))
     }
 }

@@ -27,7 +27,7 @@ fn a_table_of_events_is_read_however_it_was_saved() {
     ] {
         assert_eq!(read(text), read(TWO), "{text}");
     }
-    for bytes in [utf_16(EVENTS, false, true), gzip(EVENTS.as_bytes())] {
+    for bytes in [utf_16(EVENTS, false), gzip(EVENTS.as_bytes())] {
         assert_eq!(read_with(&bytes, OPTIONS, Names::default()), read(TWO));
     }
     let titled = read(&format!("Run of Monday\n\n{EVENTS}"));
@@ -72,11 +72,11 @@ fn whole_operations_are_ordered_by_time() {
         "#]],
     );
     check(
-        "f;value;result;start (ms);end (s)\nwrite;1;ok;500;0,75\nread;1;ok;800;1\n",
+        "f;value;outcome;start (ms);end (s)\nwrite;1;ok;500;0,75\nread;1;ok;800;1\n",
         expect![[r#"
             0-1 p2 write 1 -> 1
             2-3 p3 read null -> 1
-            note: columns are read: result as type
+            note: columns are read: outcome as type
         "#]],
     );
 }
@@ -91,23 +91,25 @@ fn a_row_that_could_be_misread_is_refused() {
         (events, "0,invoke,write,\"a\n0,ok,write,a\n", "expected a closing quote"),
         (events, "0,maybe,write,1\n", "as `type`, got `maybe`"),
         (events, "0,invoke,write,1\n0,false,write,1\n", "as `type`, got `false`"),
-        (events, "0,invoke,read,\n0,ok,read,NA\n0,invoke,write,NA\n", "a missing one on line 3"),
+        (
+            events,
+            "0,invoke,read,\n0,ok,read,NA\n0,invoke,write,NA\n",
+            "line 4, column 1: expected no text",
+        ),
         (events, "0,invoke,write,1e3\n1,invoke,write,1000\n", "`1e3` and `1000` both are 1000"),
         ("process,type,f,value,result\n", "0,invoke,write,1,\n0,ok,write,1,fail\n", "got `fail`"),
         (operations, "0,write,1,ECONNRESET,1,2\n", "as `result`, got `ECONNRESET`"),
         (operations, "0,write,1,false,1,2\n0,read,,1,3,4\n", "as `result`, got `false`"),
-        (
-            operations,
-            "0,write,fail,ok,1,2\n0,read,,fail,3,4\n0,read,,1,5,6\n",
-            "no word that is both",
-        ),
-        (operations, "0,read,,1,1,2\n0,read,,ok,3,4\n", "the value of read as `result`"),
-        (operations, "0,write,NA,,1,2\n0,read,NA,1,3,4\n", "a text with one meaning"),
+        (operations, "0,write,fail,ok,1,2\n0,read,,fail,3,4\n", "as `result`, got `fail`"),
+        (operations, "0,read,1,ok,3,4\n", "--field type=result"),
+        (operations, "0,write,NA,,1,2\n0,read,NA,1,3,4\n", "may stand for a missing value"),
+        (operations, "0,cas,[<nil> 1],,1,2\n", "write `null` for a missing value"),
         (operations, "0,write,1.1,,1,2\n0,write,1.10,,3,4\n", "as `value`, got `1.10`"),
         ("f,key,start,end\n", "read,1.1,1,2\nread,1.10,3,4\n", "as `key`, got `1.10`"),
         ("f,key,start,end\n", "read,nil,1,2\nread,None,3,4\n", "as `key`, got `None`"),
-        ("f,start,end\n", "read,00:00:01,00:00:02\nread,23:59:58,23:59:59\n", "got `23:59:58`"),
-        ("f,start,end\n", "read,18:00:00,23:00:00\nread,01:00:00,06:00:00\n", "got `01:00:00`"),
+        ("f,start,end\n", "read,00:00:01,00:00:02\nread,23:59:58,23:59:59\n", "add their dates"),
+        ("f,start,end\n", "read,23:59:59,00:00:01\n", "add their dates"),
+        ("process,type,f,time\n", "0,invoke,read,23:59:59\n0,ok,read,00:00:01\n", "line 3"),
         (events, "0,invoke,write,\"[1, None]\"\n", "expected JSON or EDN as `value`"),
         (operations, "0,write,1,,5,3\n", "ends before it"),
         (
@@ -145,7 +147,7 @@ fn outcomes_may_have_other_names_and_stand_among_the_results() {
     for (column, [one, two, three, four]) in [
         ("result", ["1,ok", "2,fail", "3,info", ",1"]),
         ("result", ["1,", "2,FAILED", "3,timed out", ",1"]),
-        ("result", ["1,success", "2,aborted", "3,error", "1,success"]),
+        ("outcome", ["1,success", "2,aborted", "3,error", "1,success"]),
         ("success", ["1,true", "2,rejected", "3,Timeout", "1,TRUE"]),
     ] {
         let text = format!(
@@ -154,7 +156,7 @@ fn outcomes_may_have_other_names_and_stand_among_the_results() {
         );
         assert_eq!(meaning(&text), plain, "{text}");
     }
-    let written = meaning("f,value,result,start,end\nwrite,fail,,1,2\nread,,fail,3,4");
+    let written = meaning("f,value,result,type,start,end\nwrite,fail,,ok,1,2\nread,,fail,ok,3,4");
     assert_eq!(written[1], r#"read null "fail" Ok"#);
 }
 
@@ -165,11 +167,10 @@ fn answers_are_left_to_a_model_that_may_judge_them() {
     let mut reader = EventReader::new(Box::new(text.as_bytes()), &options).unwrap().keeping_false();
     let recording = record(&mut reader, &OPTIONS, |_| true).unwrap();
     assert_eq!(recording.operations[0].result.as_str(), Some("refused"));
-    assert!(recording.notes[0].contains("`refused` of withdraw are values"));
 }
 
 #[test]
-fn markers_are_null_unless_they_are_written() {
+fn markers_are_null() {
     let table = "f,value,result,start,end,error\nread,_,_,1,2,_\nwrite,1,1,3,4,_\nwrite,2,2,5,_,_";
     let events = EVENTS.replace("read,\n1,ok,read,1", "read,_\n1,ok,read,_");
     for marker in ["<nil>", "(nil)", "NA", "NaN", "\\N", "-"] {
@@ -180,23 +181,10 @@ fn markers_are_null_unless_they_are_written() {
     }
     let start = "f,value,start,end,error\n";
     assert_eq!(meaning(&format!("{start}write,1,1,2,OK")), ["write 1 1 Ok"]);
-    assert_eq!(meaning(&format!("{start}cas,[<nil> 1],1,2,0")), ["cas [null,1] [null,1] Ok"]);
-    assert_eq!(meaning(&format!("{start}read,NA,3,4,\nwrite,NA,1,2,"))[1], r#"read null "NA" Ok"#);
 }
 
 #[test]
-fn times_of_day_may_pass_midnight() {
-    let write = "0,write,1,23:59:58.1,23:59:58.2\n";
-    let across = "1,write,2,23:59:59,00:00:01\n";
-    let late = "2,read,2,00:00:02,00:00:03\n";
-    for rows in [[write, across, late], [late, write, across]] {
-        let text = format!("process,f,value,start,end\n{}", rows.concat());
-        assert_eq!(meaning(&text), ["write 1 1 Ok", "write 2 2 Ok", "read null 2 Ok"]);
-        assert!(read(&text).contains("note: the times pass midnight"));
-    }
-    let one_day = "f,value,start,end\nwrite,1,08:00:00,08:00:01\nread,1,21:00:00,21:00:01";
-    assert_eq!(meaning(one_day), ["write 1 1 Ok", "read null 1 Ok"]);
-    let events = "process,type,f,value,time\n0,invoke,write,1,23:59:58\n0,ok,write,1,23:59:59\n\
-        1,invoke,read,,00:00:01\n1,ok,read,1,00:00:02";
-    assert_eq!(meaning(events), ["write 1 1 Ok", "read null 1 Ok"]);
+fn times_of_day_need_no_date() {
+    let text = "f,value,start,end\nread,1,19:00:00,19:00:01\nwrite,1,08:00:00,08:00:01.5";
+    assert_eq!(meaning(text), ["write 1 1 Ok", "read null 1 Ok"]);
 }
