@@ -3,7 +3,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use workloads::differential::{Tally, arbitrary, judge_by_all};
+use differential::{Tally, arbitrary, judge_by_all};
 
 fuzz_target!(|bytes: &[u8]| {
     let mut tally = Tally::default();

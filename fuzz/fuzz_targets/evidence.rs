@@ -4,7 +4,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use workloads::differential::arbitrary;
+use differential::arbitrary;
 use workloads::evidence::{Evidence, verify};
 
 fuzz_target!(|bytes: &[u8]| {

@@ -28,56 +28,43 @@
 //! workloads and checkers in Rust. `docs/guides/rust.md` is the manual, and `docs/reference/stability.md` names the
 //! interfaces to take.
 //!
-//! `ARCHITECTURE.md` draws the layers of this crate, and `layers.rs` keeps imports from pointing upwards.
-//!
-//! Invariants: the harness knows a system only by its processes and its wire protocol. The `server`
-//! crate is used in three places only: the hidden command `node`, `exec RUN -- server ...`, and the
-//! simulated worlds. Every fault is undone, even after an error. The history is on disk before it
-//! is judged.
+//! This crate is the thin top of the harness: the command line, the names that programs use, and the only
+//! code that links the built-in store. `ARCHITECTURE.md` draws the crates below it.
 
-mod acceptance;
-mod bundled;
-pub mod cli;
-mod comparison;
-mod crash_points;
+mod cli;
 #[cfg(all(test, feature = "store"))]
 mod documents;
-mod evaluation;
-mod executor;
-mod explain;
-mod failure;
-mod grouping;
-pub mod host;
 #[cfg(test)]
 mod layers;
-pub mod library;
-mod outcome;
-#[cfg(feature = "store")]
-mod planted;
-mod render;
-pub mod run;
-pub mod scenario;
-mod scheduling;
+mod library;
 #[cfg(test)]
 mod schemas;
-mod search;
-mod subcommands;
-mod suites;
-pub mod usage;
-mod user_file;
+#[cfg(feature = "simulation")]
+mod store;
 
-pub use ::record::NodeId;
-pub use {::report, systems, workloads};
+pub use campaign::explain::shrink::{ShrinkSpec, Shrunk};
+pub use campaign::explain::why::{Explained, WhySpec};
+pub use campaign::search::{Found, HuntSpec, Hunted};
+pub use record::NodeId;
+pub use runner::embedded::NoVerdict;
+pub use runner::run::{Finished, RunSpec};
+pub use runner::scenario;
+pub use runner::usage::BadUsage;
+pub use {report, systems, workloads};
+use campaign::{acceptance, crash_points, executor, explain, search, suites};
+use runner::{host, run, usage};
 
 pub use self::cli::main;
-pub use self::explain::shrink::{ShrinkSpec, Shrunk};
-pub use self::explain::why::{Explained, WhySpec};
-pub use self::library::{NoVerdict, Registry, main_with};
-#[doc(inline)]
-pub use self::run::{Finished, RunSpec};
-pub use self::search::{Found, HuntSpec, Hunted};
-#[doc(inline)]
-pub use self::usage::BadUsage;
+pub use self::library::{Registry, main_with};
+
+/// For the macro [`embed!`] and the executables of this repository.
+#[doc(hidden)]
+pub mod internal {
+    pub use runner::host::set_commit;
+
+    pub use crate::cli::guarded;
+    pub use crate::library::before_main;
+}
 
 /// The types of the options in specifications.
 pub mod spec {

@@ -26,17 +26,14 @@ use crate::executor::child_runs::ChildRuns;
 use crate::explain::Verbosity;
 use crate::explain::shrink::{ShrinkSpec, Shrunk, shrink};
 use crate::explain::why::{Explained, WhySpec, why};
+use runner::embedded::{CAN_RUN, TASK};
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::process::command_line::{self, EMBEDDED};
 use crate::run::{Finished, RunSpec};
 use crate::search::{self, HuntSpec, Hunted};
 use crate::usage::{BadUsage, bad_usage};
 
-/// The variable with the task of a child process, as JSON.
-const TASK: &str = "BREAKWATER_TASK";
 
-/// Whether this program has [`embed!`](crate::embed).
-static CAN_RUN: AtomicBool = AtomicBool::new(false);
 
 /// The clients, workloads and checkers that a program adds to the built-in ones.
 ///
@@ -137,7 +134,7 @@ macro_rules! embed {
     ($registry:expr) => {
         const _: () = {
             extern "C" fn before_main() {
-                $crate::library::before_main(|| $registry);
+                $crate::internal::before_main(|| $registry);
             }
             #[used]
             #[unsafe(link_section = ".init_array")]
@@ -146,7 +143,7 @@ macro_rules! embed {
     };
 }
 
-#[doc(hidden)]
+/// Becomes Breakwater and exits, if a parent process has asked for that.
 pub fn before_main(registry: fn() -> Registry) {
     CAN_RUN.store(true, Ordering::Relaxed);
     if std::env::var_os(EMBEDDED).is_none() {
@@ -169,8 +166,8 @@ pub fn before_main(registry: fn() -> Registry) {
     });
 }
 
-/// The work of a child process.
-#[derive(Serialize, Deserialize)]
+/// The work of a child process. The names are those that `runner::embedded::perform` gets.
+#[derive(Deserialize)]
 enum Task {
     Run(Box<RunSpec>),
     Hunt(Box<HuntSpec>),
@@ -207,87 +204,3 @@ fn work_for_parent(registry: Registry, task: &str) -> anyhow::Result<i32> {
     }
 }
 
-/// A run, a search or an explanation that has no result.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum NoVerdict {
-    /// The program lacks [`embed!`](crate::embed).
-    #[error(
-        "this program cannot start runs\nhint: add `harness::embed!();` outside of any function"
-    )]
-    NotEmbedded,
-    /// The specification is faulty.
-    #[error(transparent)]
-    Usage(#[from] BadUsage),
-    /// The process of the run could not be started.
-    #[error("cannot start a run: {0}")]
-    Start(#[from] std::io::Error),
-    /// The run was refused, or its nodes did not start.
-    #[error("the run ended with exit code {exit_code} and without a verdict:\n{messages}")]
-    Ended {
-        /// See [`report::exit_code`].
-        exit_code: i32,
-        /// Its stderr.
-        messages: String,
-    },
-}
-
-impl Task {
-    /// Does it in a child process with these arguments, and waits for its result.
-    fn perform<T: DeserializeOwned>(&self, arguments: &[String]) -> Result<T, NoVerdict> {
-        if !CAN_RUN.load(Ordering::Relaxed) {
-            return Err(NoVerdict::NotEmbedded);
-        }
-        let mut command = Command::new(own_binary());
-        command.args(arguments).stdin(Stdio::null());
-        command.env(TASK, serde_json::to_string(self).map_err(std::io::Error::from)?);
-        command.env(EMBEDDED, "1");
-        // SAFETY: prctl is async-signal-safe.
-        unsafe {
-            command.pre_exec(|| Ok(prctl::set_pdeathsig(Signal::SIGKILL)?));
-        }
-        let output = command.output()?;
-        // A client in Rust may print too.
-        let stdout = String::from_utf8_lossy(&output.stdout);
-        serde_json::from_str(stdout.lines().next_back().unwrap_or_default()).map_err(|_| {
-            NoVerdict::Ended {
-                exit_code: output.status.code().unwrap_or(Exit::HarnessFailure.code()),
-                messages: String::from_utf8_lossy(&output.stderr).trim().to_owned(),
-            }
-        })
-    }
-}
-
-impl RunSpec {
-    /// Makes the run in a child process, and waits for its results. Any thread may call this, and
-    /// several at the same time. A violation is a result, not an error.
-    pub fn run(&self) -> Result<Finished, NoVerdict> {
-        if self.runs != 1 || self.hold {
-            let reason = "a specification makes one run, without `runs` and `hold`".to_owned();
-            return Err(BadUsage(reason).into());
-        }
-        // The arguments make the command that repeats the run.
-        Task::Run(Box::new(self.clone())).perform(&self.arguments()?)
-    }
-}
-
-impl HuntSpec {
-    /// Searches in a child process until the budget is used up. Findings are a result, not an error.
-    pub fn run(&self) -> Result<Hunted, NoVerdict> {
-        Task::Hunt(Box::new(self.clone())).perform(&[])
-    }
-}
-
-impl ShrinkSpec {
-    /// Shrinks the run in a child process.
-    pub fn run(&self) -> Result<Shrunk, NoVerdict> {
-        Task::Shrink(self.clone()).perform(&[])
-    }
-}
-
-impl WhySpec {
-    /// Finds the moment in a child process.
-    pub fn run(&self) -> Result<Explained, NoVerdict> {
-        Task::Why(self.clone()).perform(&[])
-    }
-}

@@ -1,6 +1,6 @@
 //! The `harness` binary, a thin wrapper around the library.
 
 fn main() {
-    harness::host::set_commit(git_commit::current!());
+    harness::internal::set_commit(git_commit::current!());
     std::process::exit(harness::main());
 }

@@ -11,8 +11,7 @@
 //! The crates below this one are part of its API, so that a program needs only one dependency:
 //!
 //! ```text
-//! workloads ──> differential ──> checker ──> history
-//!                     └─────> synthetic ────────┘
+//! workloads ──> checker ──> history
 //! ```
 //!
 //! These crates do no IO, read no clock, and use only seeded randomness: the same input gives the
@@ -25,8 +24,4 @@ pub mod registry;
 pub mod workload;
 
 pub use checker::{self, evidence, model};
-#[cfg(feature = "testing")]
-pub use differential;
 pub use history::{self, moments, plural};
-#[cfg(feature = "testing")]
-pub use synthetic;

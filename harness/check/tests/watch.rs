@@ -6,7 +6,7 @@ use std::process::Command;
 use check::args::WatchArgs;
 use clap::Parser;
 use workloads::history::Event;
-use workloads::synthetic::{script, to_events};
+use synthetic::{script, to_events};
 
 const REFUSED: i32 = 254;
 

@@ -1,6 +1,6 @@
 //! The harness under the name by which it is installed.
 
 fn main() {
-    harness::host::set_commit(git_commit::current!());
+    harness::internal::set_commit(git_commit::current!());
     std::process::exit(harness::main());
 }

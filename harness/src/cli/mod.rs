@@ -89,7 +89,9 @@ pub fn main() -> i32 {
 }
 
 /// Runs a command, and returns its exit code also after an error or a panic.
-pub(crate) fn guarded(command: impl FnOnce() -> anyhow::Result<i32>) -> i32 {
+pub fn guarded(command: impl FnOnce() -> anyhow::Result<i32>) -> i32 {
+    #[cfg(feature = "simulation")]
+    crate::store::install();
     match std::panic::catch_unwind(AssertUnwindSafe(command)) {
         Ok(result) => result.unwrap_or_else(|error| reported(&error)),
         // A defect of the harness must never look like a verdict. Its message was already printed.

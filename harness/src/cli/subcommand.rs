@@ -8,7 +8,7 @@ use crate::explain::replay::ReplaySpec;
 use crate::explain::shrink::ShrinkSpec;
 use crate::explain::why::WhySpec;
 use crate::run::RunSpec;
-use crate::subcommands::{
+use commands::{
     accept, bench, compare, confirm, crash_points, debug, describe, doctor, exec, export, hunt,
     init, list, manual, merge, partial, prune, published_findings, replay, report, run,
     sealed_check, serve, shrink, site, suite, trace, why,
@@ -96,10 +96,6 @@ pub(super) enum Subcommand {
     /// Try all interleavings of a small cluster of the built-in store, up to a bound
     #[cfg(feature = "simulation")]
     ModelCheck(simulation::worlds::ModelCheckArgs),
-    /// Measure the CPU time that `hunt` needs for each planted or published bug
-    #[cfg(all(debug_assertions, feature = "planted-bugs"))]
-    #[command(hide = true)]
-    BenchHunt(crate::search::benchmark::BenchmarkSpec),
     /// Run as a node of the built-in store
     #[cfg(feature = "store")]
     #[command(hide = true)]
@@ -161,8 +157,6 @@ impl Subcommand {
             Subcommand::Partial(spec) => partial::run(&spec),
             Subcommand::SealedCheck(args) => sealed_check::run(&args),
             Subcommand::Bench(args) => bench::run(*args),
-            #[cfg(all(debug_assertions, feature = "planted-bugs"))]
-            Subcommand::BenchHunt(spec) => crate::search::benchmark::benchmark(&spec),
             Subcommand::Doctor(args) => doctor::run(&args),
 
             Subcommand::Replay(spec) => replay::run(&spec).map_err(unreadable_run),
@@ -199,15 +193,18 @@ impl Subcommand {
             Subcommand::Explore(args) => simulation::commands::explore(&args),
 
             Subcommand::Init(args) => init::run(&args),
-            Subcommand::List(args) => list::run(&args),
+            #[cfg(feature = "simulation")]
+            Subcommand::List(args) => list::run(&args, crate::store::rows()),
+            #[cfg(not(feature = "simulation"))]
+            Subcommand::List(args) => list::run(&args, list::StoreRows::default()),
             Subcommand::Describe(args) => describe::run(&args),
             Subcommand::Completions(args) => Ok(manual::completions(&args, super::command())),
             Subcommand::Man(args) => manual::man_pages(&args, super::command()),
 
             // These end as the program that they run or are.
-            Subcommand::Exec(args) => return Ok(exec::run(&args).map_err(bad_usage)?.0),
+            Subcommand::Exec(args) => return Ok(exec::run(&args, cfg!(feature = "store")).map_err(bad_usage)?.0),
             #[cfg(feature = "store")]
-            Subcommand::Node(args) => server::exit(crate::planted::run_node(*args)),
+            Subcommand::Node(args) => server::exit(crate::store::run_node(*args)),
             #[cfg(feature = "store")]
             Subcommand::OmnipaxosNode(args) => server::exit(omnipaxos_store::run(&args)),
         };

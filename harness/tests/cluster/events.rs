@@ -102,7 +102,7 @@ fn every_kind_of_event_begins_a_fault() {
         ("9s for 200ms: kill peer, after sync of n1", "right after n1 synced"),
         ("7s for 200ms: pause thread, after answer", "pause of one thread of"),
         ("4s for 200ms: kill one, after role: leader", "was seen as leader"),
-        ("8s for 200ms: kill one, before call: Files::rename", "called server::snapshot"),
+        ("8s for 200ms: kill one, before call: Files::rename", "called server_core::snapshot"),
     ];
     let options = format!("{STORE} --time-limit=11s --snapshot-entries=5");
     let (dir, _) = run(&options, &steps.map(|(step, _)| step), 0);

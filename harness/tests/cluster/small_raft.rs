@@ -7,7 +7,7 @@ use test_runner::Test;
 
 use crate::binary::{Ended, TestFolder};
 
-const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/exam/small-raft");
+const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tools/exam/small-raft");
 
 pub(crate) fn tests() -> Vec<Test> {
     let test = |name, body: fn()| Test::ci(name, &[SealedWorld], body);

@@ -13,12 +13,13 @@ fn source(repository: &Path, module: &str) -> PathBuf {
         ("model_check", "harness/simulation/tests/model_check"),
         ("cluster/", "harness/tests/cluster/"),
         ("client/", "proto/src/client/"),
-        ("", "server/src/"),
-    ];
+            ];
     let found = roots
         .iter()
         .find_map(|(prefix, root)| Some(format!("{root}{}.rs", module.strip_prefix(prefix)?)));
-    repository.join(found.unwrap())
+    let units = ["core/src", "node/src", "src"].map(|root| format!("server/{root}/{module}.rs"));
+    let mut paths = found.into_iter().chain(units).map(|path| repository.join(path));
+    paths.find(|path| path.exists()).unwrap_or_default()
 }
 
 #[test]

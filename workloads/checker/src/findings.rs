@@ -83,7 +83,7 @@ pub(super) fn unanswered(operations: &[Operation]) -> String {
 }
 
 /// The anomalies found in `operations`.
-pub(super) struct Findings<'a> {
+pub struct Findings<'a> {
     operations: &'a [Operation],
     counts: BTreeMap<&'static str, u64>,
     shown: Vec<Anomaly>,

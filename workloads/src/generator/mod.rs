@@ -19,9 +19,6 @@ pub mod unique_ids;
 pub mod watch;
 pub mod weighted;
 
-#[cfg(feature = "testing")]
-pub use synthetic::collection;
-
 use history::effect::Effects;
 use history::{Event, Value};
 

@@ -1,0 +1,135 @@
+//! The runs that a single `run` of a user's system makes first: the rate probe and the negative controls.
+//! Each gives a check of the main run, so their failures reach its verdict and its exit code.
+
+use platform::output;
+use report::checklist::{self, CONTROL, RATE_PROBE};
+use report::exit_code::{Exit, Tally};
+use workloads::checker::{Check, Verdict};
+
+use super::child_runs::ChildRuns;
+use super::pool::ChildRun;
+use super::{controls, rate_probe};
+use crate::failure::InconclusiveKind;
+use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::process::{command_line, start};
+use crate::run::{Finished, RunSpec, random_seed, tally_of};
+
+/// Part of the summary of an earlier run whose cluster did not start. If the main run does not start either,
+/// the command ends as any run whose cluster does not start.
+const NOT_STARTED: &str = "failed the check `start`";
+
+/// Makes the runs, and gives `run` their checks and its rate. Returns false if the user stopped them. Must
+/// be called while the process has one thread.
+pub fn make(run: &mut ResolvedRun) -> anyhow::Result<bool> {
+    let needs_rate =
+        run.spec.lacks_rate && run.adapter.is_some() && !run.description().has_own_load();
+    let needs_control = run.needs_control() && run.checklist().waiver_of(CONTROL).is_none();
+    if !needs_rate && !needs_control {
+        return Ok(true);
+    }
+    let runs = ChildRuns::prepare()?;
+    let mut checks = Vec::new();
+    if needs_rate && let Some(probe) = one(&runs, run, rate_probe::spec(run)?, RATE_PROBE)? {
+        run.spec.rate = rate_probe::choose_rate(run, &probe);
+        command_line::add_rate(run.spec.rate);
+        let summary = "the run that measured the rate had no failure".to_owned();
+        let valid = Check::new(RATE_PROBE, Verdict::Valid, summary);
+        checks.push(check_of(&probe, "the run without faults that measured the rate", valid));
+    }
+    if needs_control {
+        let tests_disks = run.plan.iter().any(|planned| controls::tests_disks(planned.kind));
+        let specs = std::slice::from_ref(&run.spec);
+        for spec in controls::plan(&run.description(), specs, tests_disks)? {
+            let mut last = None;
+            controls::with_attempts(&spec, |spec| {
+                let Some(child) = one(&runs, run, spec, CONTROL)? else {
+                    return Ok((crate::run::phases::control::Observed::Missing, true));
+                };
+                let observed = child.observed();
+                let has_results = child.results.is_some();
+                let child_has_failed = !child.evidence().failures.is_empty();
+                let check = check_of(&child, "the negative control", observed.check());
+                let is_last = !has_results || child_has_failed;
+                last = Some(check);
+                Ok((observed, is_last))
+            })?;
+            checks.extend(last);
+        }
+    }
+    for check in checks.iter().filter(|check| check.verdict == Verdict::Invalid) {
+        output::note(&output::one_line(&check.summary));
+    }
+    run.earlier_checks = checks;
+    if runs.is_stopped() {
+        return Ok(false);
+    }
+    runs.end()?;
+    Ok(true)
+}
+
+/// Makes the earlier runs, and then `run` in this process. A failure of an earlier run counts even if the
+/// main run is stopped or does not start.
+pub fn and_main_run(mut run: ResolvedRun) -> anyhow::Result<(Option<Finished>, Tally)> {
+    let goes_on = make(&mut run)?;
+    let checks = run.earlier_checks.clone();
+    let has_failed_later =
+        |check: &Check| check.verdict == Verdict::Invalid && !check.summary.contains(NOT_STARTED);
+    match if goes_on { start::run(run) } else { Ok(None) } {
+        Ok(Some(finished)) => {
+            let tally = tally_of(Some(&finished));
+            return Ok((Some(finished), tally));
+        }
+        Ok(None) => {}
+        Err(error) if checks.iter().any(has_failed_later) => {
+            output::note(&format!("error: {error:#}"));
+        }
+        Err(error) => return Err(error),
+    }
+    Ok((None, without_main_run(&checks)))
+}
+
+/// The tally of a command that has only the `checks` of its earlier runs.
+pub fn without_main_run(checks: &[Check]) -> Tally {
+    let mut tally = tally_of(None);
+    let has_failed = checks.iter().any(|check| check.verdict == Verdict::Invalid);
+    tally.extend(has_failed.then_some(Exit::Invalid));
+    tally
+}
+
+/// Makes one run beside the folder of the `main` run. None if the user has stopped the command before.
+fn one(
+    runs: &ChildRuns,
+    main: &ResolvedRun,
+    spec: RunSpec,
+    name: &str,
+) -> anyhow::Result<Option<ChildRun>> {
+    let out = main.spec.out.join(format!("{name}-{}", random_seed()));
+    Ok(controls::execute(runs, &spec, &out)?)
+}
+
+/// Returns `otherwise`, unless the run has failed or is undecided. Only such a run keeps its files.
+fn check_of(run: &ChildRun, what: &str, otherwise: Check) -> Check {
+    let evidence = run.evidence();
+    let folder = run.folder.as_deref().map(crate::run::relative).unwrap_or_default();
+    let undecided = evidence.inconclusive.iter().find(|it| it.kind == InconclusiveKind::Undecided);
+    if let Some(failure) = evidence.failures.first() {
+        let found = run.folder.as_deref().and_then(|it| crate::run::detection::find(it, failure));
+        let found = found.map_or_else(|| failure.to_string(), |it| it.sentence().to_owned());
+        let summary = format!("{what} failed the check `{}`: {found}; see {folder}", failure.check);
+        // A failed recovery is no violation, and must not hide the exit code 3 of the main run.
+        let is_violation = evidence.exit() == Exit::Invalid;
+        let verdict = if is_violation { Verdict::Invalid } else { Verdict::Unknown };
+        return Check::new(&otherwise.name, verdict, summary);
+    }
+    if let Some(it) = undecided.filter(|_| !run.interrupted) {
+        let summary = format!("{what} is undecided; see {folder}");
+        return checklist::unknown(
+            &otherwise.name,
+            summary,
+            format!("{}: {}", it.check, it.reason),
+        );
+    }
+    // Nothing in this new folder is the user's. The user may delete what cannot be deleted here.
+    let _ = run.out.as_ref().map(std::fs::remove_dir_all);
+    otherwise
+}

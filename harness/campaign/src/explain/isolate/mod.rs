@@ -1,0 +1,321 @@
+//! Finds out by experiment which faults and settings a failure needs.
+//!
+//! ```text
+//! fewer steps ──> ext4 ──> leave out each class of fault ──> milder classes ──> other settings
+//! ```
+//!
+//! A fault class is needed if runs with just the remaining classes failed with two seeds, and runs
+//! without that class passed. [`Isolation::trigger`] is pure: it answers from the experiments so
+//! far, or asks for the next experiment. So a search can execute the experiments between its other
+//! runs.
+
+#[cfg(test)]
+mod tests;
+mod variations;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::path::{Path, PathBuf};
+
+use nemesis::FaultClass;
+use report::checklist::COMPLETE;
+
+pub use self::variations::{ExperimentSpace};
+pub(crate) use self::variations::{in_real_world};
+use self::variations::{RunVariant, Variations};
+use crate::acceptance::Accepted;
+use crate::explain::oracle::{Oracle, OracleAnswer};
+use crate::failure::{
+    CRASH, Evidence, Failure, FaultEffects, FaultsAndSettings, START, Signature, Trigger,
+};
+use crate::run::RunSpec;
+use crate::run::detection;
+use crate::run::detection::evidence;
+use crate::run::prepare::fit::refusal;
+
+/// Number of seeds with which a variant is tried before it counts as passing.
+const TRIES: usize = 3;
+/// Maximum number of seeds with which the smallest variant is tried in order to see it fail twice.
+const SEEDS_MAX: usize = 8;
+
+/// The experiment that an [`Isolation`] needs next. [`Isolation::spec`] gives the options of its
+/// run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct NextExperiment(RunVariant);
+
+/// The outcome of one run of a [`RunVariant`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum ExperimentOutcome {
+    Failed(FailedExperiment),
+    /// The run could have shown the failure, and did not.
+    Passed,
+    /// The run was inconclusive.
+    NotReached,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct FailedExperiment {
+    folder: PathBuf,
+    /// The classes of the faults that were injected in the run.
+    faults: BTreeSet<FaultClass>,
+}
+
+/// The search for the trigger of one failure: the failed run, and the experiments on it so far.
+pub struct Isolation {
+    oracle: Oracle,
+    variations: Variations,
+    /// The outcomes of the runs of each variant, in the order of their seeds.
+    attempts: BTreeMap<RunVariant, Vec<ExperimentOutcome>>,
+    /// Smaller runs that are still to be tried. The first one that fails replaces the original run
+    /// as the base of all further experiments.
+    smaller: VecDeque<RunSpec>,
+    /// The folders of the failed runs that a smaller run has replaced.
+    replaced: Vec<PathBuf>,
+}
+
+impl Isolation {
+    /// Begins to isolate the trigger of `failure`, which the run in the folder `run` has.
+    pub fn new(
+        run: &Path,
+        failure: &Failure,
+        baseline: &ExperimentSpace,
+    ) -> anyhow::Result<Isolation> {
+        let variations = Variations::new(run, baseline)?;
+        let smaller = variations.smaller(run, failure)?;
+        let first = FailedExperiment {
+            folder: run.to_owned(),
+            faults: evidence::of_run(run)?.conditions.had.faults,
+        };
+        let oracle = Oracle::new(vec![failure.signature.in_any_workload()], FaultEffects::Required);
+        Ok(Isolation { smaller, ..Isolation::of(oracle, variations, first) })
+    }
+
+    fn of(oracle: Oracle, variations: Variations, first: FailedExperiment) -> Isolation {
+        let attempts =
+            BTreeMap::from([(variations.whole(), vec![ExperimentOutcome::Failed(first)])]);
+        Isolation { oracle, variations, attempts, smaller: VecDeque::new(), replaced: Vec::new() }
+    }
+
+    /// The options of the run for the experiment that [`Isolation::trigger`] asked for.
+    pub fn spec(&self, NextExperiment(variant): &NextExperiment) -> RunSpec {
+        let next = || self.variations.spec(variant, self.attempts.get(variant).map_or(0, Vec::len));
+        let mut spec = self.smaller.front().cloned().unwrap_or_else(next);
+        // An experiment ends at the failure that it looks for. Only a stale read is certain before
+        // the final reads, and only `register` is checked without a thread that would change a
+        // simulation.
+        spec.stop_at_crash = self.oracle.wanted.iter().all(|wanted| wanted.check == CRASH);
+        spec.fail_fast |= self.oracle.wanted.iter().all(Signature::is_stale_read)
+            && spec.workload == "register"
+            && refusal(&spec.clone().fail_fast(true)).is_none();
+        spec
+    }
+
+    /// Records the outcome of an experiment. Returns whether the run reproduced the failure, in
+    /// which case the caller must keep its `folder`.
+    pub fn record(
+        &mut self,
+        NextExperiment(variant): NextExperiment,
+        run: &Evidence,
+        folder: Option<&Path>,
+        accepted: &Accepted,
+    ) -> bool {
+        let remaining = accepted.remaining(run);
+        let attempt = match (self.oracle.ask(run), folder) {
+            // An accepted entry suppresses the failure here, so the cause may be the accepted
+            // defect.
+            (OracleAnswer::Same, _) if !remaining.iter().any(|seen| self.oracle.is_same(seen)) => {
+                ExperimentOutcome::NotReached
+            }
+            (OracleAnswer::Same, Some(folder)) => ExperimentOutcome::Failed(FailedExperiment {
+                folder: folder.to_owned(),
+                faults: run.conditions.had.faults.clone(),
+            }),
+            (OracleAnswer::Passed, _) => ExperimentOutcome::Passed,
+            // Another crash has ended the run before it could show the failure.
+            (OracleAnswer::Other(_), _)
+                if run.inconclusive.iter().any(|gap| gap.check == COMPLETE) =>
+            {
+                ExperimentOutcome::NotReached
+            }
+            (OracleAnswer::Other(_), _) if run.masking_failures().next().is_none() => {
+                ExperimentOutcome::Passed
+            }
+            _ => ExperimentOutcome::NotReached,
+        };
+        let has_failed = attempt.failed().is_some();
+        let proposal = self.smaller.pop_front();
+        let is_simpler =
+            proposal.is_some() || self.variations.under_ext4().as_ref() == Some(&variant);
+        if let Some(next) =
+            attempt.failed().filter(|_| is_simpler).and_then(|it| self.restart_from(&it.folder))
+        {
+            *self = next;
+        } else if proposal.is_none() {
+            self.attempts.entry(variant).or_default().push(attempt);
+        } else if !self.variations.spec.is_sealed() && !has_system_worked(run) {
+            self.smaller.retain(|spec| !spec.is_sealed());
+            self.variations.baseline.may_simulate = false;
+        }
+        has_failed
+    }
+
+    /// Starts over from the smaller failed run in the folder `run`. `None` if that run cannot be
+    /// read.
+    fn restart_from(&self, run: &Path) -> Option<Isolation> {
+        let failure = detection::find(run, self.oracle.wanted.first()?)?;
+        let next = Isolation::new(run, &failure, &self.variations.baseline).ok()?;
+        Some(Isolation { replaced: self.failed_runs().map(Path::to_owned).collect(), ..next })
+    }
+
+    /// Whether the failure needs the disk model `posix`: the run had a power loss or a stronger
+    /// fault, and passed under the model `ext4`.
+    pub(crate) fn needs_posix(&self) -> bool {
+        self.variations
+            .under_ext4()
+            .is_some_and(|it| self.best_outcome(&it) == Ok(&ExperimentOutcome::Passed))
+            && self.variations.whole().faults.iter().any(|class| *class >= FaultClass::PowerLoss)
+    }
+
+    /// The folders of all runs that showed the failure, including the original run.
+    pub fn failed_runs(&self) -> impl Iterator<Item = &Path> {
+        let latest = self.attempts.values().flatten().filter_map(ExperimentOutcome::failed);
+        latest.map(|run| &run.folder).chain(&self.replaced).map(PathBuf::as_path)
+    }
+
+    /// The folder of the failed run with the fewest and mildest faults, among the runs with
+    /// unchanged settings.
+    pub fn smallest_run(&self) -> Option<&Path> {
+        let unchanged = self.attempts.iter().filter(|(variant, _)| variant.setting.is_none());
+        let failed =
+            unchanged.flat_map(|(_, all)| all.iter().filter_map(ExperimentOutcome::failed));
+        let demands = |run: &&FailedExperiment| {
+            run.faults.iter().flat_map(|class| class.and_milder()).count()
+        };
+        failed.min_by_key(demands).map(|run| run.folder.as_path())
+    }
+
+    /// The trigger that the experiments have isolated, or `Ok(None)` if they ended without a clear
+    /// result. `Err` asks the caller to run another experiment and to [`Isolation::record`] it.
+    pub fn trigger(&self) -> Result<Option<Trigger>, NextExperiment> {
+        let mut failing = self.variations.whole();
+        if !self.smaller.is_empty() {
+            return Err(NextExperiment(failing));
+        }
+        self.first_that_fails(Vec::from_iter(self.variations.under_ext4()))?;
+        while let Some(less) = self.first_that_fails(self.variations.reductions(&failing))? {
+            failing = less;
+        }
+        for class in &failing.faults {
+            if *self.best_outcome(&self.variations.without(&failing, *class))?
+                != ExperimentOutcome::Passed
+            {
+                return Ok(None);
+            }
+        }
+        let had_just_these = |attempt: &ExperimentOutcome| {
+            attempt.failed().is_none_or(|run| run.faults == failing.faults)
+        };
+        if !self.fails_twice(&failing)? || !self.attempts[&failing].iter().all(had_just_these) {
+            return Ok(None);
+        }
+        self.with_settings(&failing).map(Some)
+    }
+
+    /// Completes the trigger of the `failing` variant by trying every other value of each setting.
+    /// A setting is not needed if the failure occurs with all of its values.
+    fn with_settings(&self, failing: &RunVariant) -> Result<Trigger, NextExperiment> {
+        let mut trigger = Trigger {
+            needs: FaultsAndSettings {
+                faults: failing.faults.clone(),
+                ..FaultsAndSettings::default()
+            },
+            untested: BTreeSet::new(),
+        };
+        for setting in self.variations.settings() {
+            let mut failing_values = vec![setting.own];
+            let mut has_passed = false;
+            for other in &setting.others {
+                match self
+                    .best_outcome(&RunVariant { setting: Some(other.clone()), ..failing.clone() })?
+                {
+                    ExperimentOutcome::Failed(_) => failing_values.push(other.clone()),
+                    ExperimentOutcome::Passed => has_passed = true,
+                    ExperimentOutcome::NotReached => {}
+                }
+            }
+            if has_passed {
+                trigger.needs.settings.extend(failing_values);
+            } else if failing_values.len() < setting.values {
+                trigger.untested.extend(failing_values);
+            }
+        }
+        Ok(trigger)
+    }
+
+    fn first_that_fails(
+        &self,
+        variants: Vec<RunVariant>,
+    ) -> Result<Option<RunVariant>, NextExperiment> {
+        for variant in variants {
+            if self.best_outcome(&variant)?.failed().is_some() {
+                return Ok(Some(variant));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Whether `variant` fails with two seeds. If it fails more rarely, the passes of other
+    /// variants may be luck.
+    fn fails_twice(&self, variant: &RunVariant) -> Result<bool, NextExperiment> {
+        let mut failures = 0;
+        for number in 0..SEEDS_MAX {
+            failures += usize::from(self.attempt(variant, number)?.failed().is_some());
+            if failures == 2 {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// The most informative outcome among the runs of `variant`: a failure, or else a pass. `Err`
+    /// if more runs are needed to tell.
+    fn best_outcome(&self, variant: &RunVariant) -> Result<&ExperimentOutcome, NextExperiment> {
+        let mut best = &ExperimentOutcome::NotReached;
+        for number in 0..TRIES {
+            match self.attempt(variant, number)? {
+                failed @ ExperimentOutcome::Failed(_) => return Ok(failed),
+                ExperimentOutcome::Passed => best = &ExperimentOutcome::Passed,
+                ExperimentOutcome::NotReached => {}
+            }
+        }
+        Ok(best)
+    }
+
+    fn attempt(
+        &self,
+        variant: &RunVariant,
+        number: usize,
+    ) -> Result<&ExperimentOutcome, NextExperiment> {
+        self.attempts
+            .get(variant)
+            .and_then(|all| all.get(number))
+            .ok_or_else(|| NextExperiment(variant.clone()))
+    }
+}
+
+/// Whether the system started and did not spin in `run`, and the harness worked. If a simulated run
+/// fails this test, the system probably cannot be simulated.
+fn has_system_worked(run: &Evidence) -> bool {
+    let is_fatal =
+        |check: &str| [crate::failure::HARNESS, crate::failure::USAGE, START].contains(&check);
+    run.failures.iter().all(Signature::allows_experiments)
+        && !run.inconclusive.iter().any(|gap| is_fatal(&gap.check))
+}
+
+impl ExperimentOutcome {
+    fn failed(&self) -> Option<&FailedExperiment> {
+        match self {
+            ExperimentOutcome::Failed(run) => Some(run),
+            ExperimentOutcome::Passed | ExperimentOutcome::NotReached => None,
+        }
+    }
+}

@@ -1,0 +1,259 @@
+//! Turns a failed run into a regression test that a team can keep: a short scenario that is still
+//! useful after the defect is fixed.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use nemesis::sequence::postponement;
+use record::{FaultOutcome, FaultRecord};
+use report::recorded_run;
+
+use crate::acceptance::EntrySignatures;
+use crate::acceptance::released;
+use crate::acceptance::{Accepted, AcceptedFile};
+use crate::failure::Signature;
+use crate::failure::title;
+use crate::grouping;
+use crate::run::detection::evidence;
+use crate::run::prepare::moved;
+use crate::run::prepare::subject::DEFAULT_SYSTEM;
+use crate::run::sealed_world::near;
+use crate::run::{RunSpec, detection};
+use crate::scenario::{
+    BegunStep, Identity, Scenario, ScenarioError, Step, time_in_steps, triggered_at,
+};
+use crate::usage::BadUsage;
+
+/// The options that a kept scenario lists even if they have their default values, for the reader's
+/// sake.
+const ALWAYS_KEPT: [&str; 5] = ["nodes", "rate", "seed", "time-limit", "workload"];
+/// The options of a scenario whose value is a path.
+const PATHS: [&str; 3] = ["adapter", "programs", "upgrade-to"];
+
+/// A regression test: a finding, and the scenario that reproduces it.
+pub struct KeptTest {
+    pub scenario: Scenario,
+    /// The failures that the scenario is expected to show. Lists none if the scenario was written
+    /// by hand.
+    pub finding: Identity,
+    /// The scenario file, file of accepted findings or run folder from which the test was read.
+    pub origin: PathBuf,
+    /// The position of the test's entry in the file of accepted findings, if the test comes from
+    /// there.
+    pub entry: Option<usize>,
+}
+
+impl KeptTest {
+    /// Builds the test for a `group` of failures from the run in the folder `run`. The primary
+    /// failure comes first in `group`.
+    pub fn of_run(run: &Path, group: &[Signature]) -> anyhow::Result<KeptTest> {
+        let evidence = evidence::of_run(run)?;
+        let faults = faults_of(run)?;
+        let lead = group.first().and_then(|lead| detection::find(run, lead));
+        let scenario = scenario(run)?;
+        let mut named = EntrySignatures::default();
+        named.add(group);
+        let finding = Identity {
+            title: lead.map(|lead| title::of(&lead, &faults)).unwrap_or_default(),
+            had: Some(evidence.had_before(group)),
+            system: evidence.conditions.system,
+            idle_steps: idle_among(&scenario.steps, run)?,
+            failures: named.failures,
+            consequences: named.consequences,
+            ..Identity::default()
+        };
+        Ok(KeptTest { scenario, finding, origin: run.to_owned(), entry: None })
+    }
+
+    /// Loads the test that the user named on the command line. `given` is the issue link of an
+    /// accepted entry, the file or page of a finding, or the folder of a failed run.
+    pub fn find(
+        given: &Path,
+        accepted: &Accepted,
+        file: &AcceptedFile,
+    ) -> anyhow::Result<KeptTest> {
+        let linked = accepted
+            .entries
+            .iter()
+            .enumerate()
+            .filter(|(_, entry)| Path::new(&entry.issue) == given);
+        let refused =
+            |reason: &str| anyhow::Error::from(BadUsage(format!("{} {reason}", given.display())));
+        match Vec::from_iter(linked)[..] {
+            [] if given.is_dir() => {
+                let group = grouping::first_group(given, accepted)?
+                    .ok_or_else(|| refused("has no violation"))?;
+                KeptTest::of_run(given, &group.signatures())
+            }
+            [] => Ok(KeptTest::of_scenario(read(given)?, file_of(given))),
+            [(position, entry)] => {
+                let scenario =
+                    entry.kept_test().ok_or_else(|| refused("is an entry without a scenario"))?;
+                Ok(KeptTest {
+                    entry: Some(position),
+                    ..KeptTest::of_scenario(scenario, file.path().to_owned())
+                })
+            }
+            _ => Err(refused(
+                "is the link of several accepted findings\nhint: add #1, #2 to tell them apart",
+            )),
+        }
+    }
+
+    fn of_scenario(mut scenario: Scenario, origin: PathBuf) -> KeptTest {
+        let finding = released::upgraded(scenario.finding.take().unwrap_or_default(), &scenario);
+        KeptTest { scenario, finding, origin, entry: None }
+    }
+
+    /// Returns the scenario, with the finding as its `[finding]` table.
+    pub(crate) fn into_scenario(mut self) -> Scenario {
+        self.scenario.finding = Some(self.finding);
+        self.scenario
+    }
+
+    /// The options for running the test on the current binaries. If `description` is given, that
+    /// adapter file replaces the recorded one.
+    pub fn spec(&self, description: Option<&Path>) -> anyhow::Result<RunSpec> {
+        let recorded = RunSpec::with_steps_of(&self.scenario)?;
+        let spec = description
+            .into_iter()
+            .fold(recorded, |spec, given| spec.system(DEFAULT_SYSTEM).adapter(given));
+        let mut spec = moved::followed_from(spec, &self.scenario.options, &self.origin);
+        if let Some(description) = spec.adapter.as_mut().filter(|description| description.exists())
+        {
+            *description = std::path::absolute(&description)?;
+        }
+        spec.seed = spec.seed.or(Some(0));
+        Ok(spec)
+    }
+}
+
+/// Reads the fault records of the run in the folder `run`. Empty if the cluster did not start.
+pub(super) fn faults_of(run: &Path) -> Result<Vec<FaultRecord>, recorded_run::ReadRunError> {
+    recorded_run::faults(run)
+        .or_else(|error| if detection::has_not_started(run) { Ok(Vec::new()) } else { Err(error) })
+}
+
+/// The path of the adapter file that `given` uses, where `given` is a run folder or the file of a
+/// finding.
+pub fn description_of(given: &Path) -> Option<PathBuf> {
+    let file = if given.is_dir() { given.join(crate::scenario::FILE) } else { file_of(given) };
+    Scenario::read(&file).ok()?.options.get("adapter").map(PathBuf::from)
+}
+
+/// The numbers, from 1, of the steps whose fault had no confirmed effect in the run in the folder
+/// `run`.
+pub(crate) fn idle_steps(run: &Path) -> anyhow::Result<BTreeSet<usize>> {
+    idle_among(&RunSpec::from_run(run)?.steps, run)
+}
+
+fn idle_among(steps: &[Step], run: &Path) -> anyhow::Result<BTreeSet<usize>> {
+    let mut faults = faults_of(run)?;
+    faults.retain(|fault| fault.outcome == FaultOutcome::Installed);
+    let acted = BegunStep::all(&RunSpec::from_run(run)?.steps, &faults);
+    let idle = (1..).zip(steps).filter(|(_, step)| acted.iter().all(|begun| begun.step != **step));
+    Ok(idle.map(|(number, _)| number).collect())
+}
+
+/// Builds a short scenario for the run in the folder `run`. The scenario omits most options that
+/// the system ignores or that have their default values.
+fn scenario(run: &Path) -> anyhow::Result<Scenario> {
+    let info = recorded_run::info(run)?;
+    let faults = faults_of(run)?;
+    let recorded = RunSpec::from_run(run)?;
+    let begun = begun_steps(&recorded, &faults);
+    let at_events = begun.iter().filter(|begun| begun.step.is_at_event());
+    let times = near::text(at_events.map(|begun| begun.time));
+    let spec = recorded.steps(begun.into_iter().map(|begun| begun.step).collect());
+
+    let mut scenario = spec.to_scenario(String::new());
+    let defaults = RunSpec::default().search_path("").to_scenario(String::new()).options;
+    // A file that sets `fabric` but lacks `first-start` or `spares` would be taken for one of an
+    // earlier release.
+    let looks_earlier = spec.changed_options().contains(&"fabric");
+    scenario.options.retain(|name, value| match name {
+        "system" => spec.adapter.is_none(),
+        crate::scenario::LIMIT => true,
+        // These options only decide which steps are drawn, and the scenario lists its steps.
+        "faults-at-once" | "interval" | "program" => false,
+        "first-start" | "spares" if looks_earlier => true,
+        _ if info.ignores(&name.replace('-', "_")) => false,
+        _ => ALWAYS_KEPT.contains(&name) || defaults.get(name) != value,
+    });
+    if !times.is_empty() {
+        scenario.options.set("near", times);
+    }
+
+    Ok(scenario)
+}
+
+/// The path of a finding's scenario (`.toml`), given that path or the path of the finding's `.html`
+/// or `.md` page.
+fn file_of(finding: &Path) -> PathBuf {
+    let is_page =
+        finding.extension().is_some_and(|extension| extension == "html" || extension == "md");
+    if is_page { finding.with_extension("toml") } else { finding.to_owned() }
+}
+
+/// Reads the scenario of a finding, given a path that [`file_of`] accepts.
+fn read(finding: &Path) -> Result<Scenario, BadUsage> {
+    Scenario::read(&file_of(finding)).map_err(|error| match error {
+        ScenarioError::Read { path, source } => BadUsage(format!(
+            "cannot read {}: {source}\n\
+             hint: give a finding such as results/hunt/DATE/findings/1.toml, or the folder of a \
+             failed run",
+            path.display()
+        )),
+        other => BadUsage(other.to_string()),
+    })
+}
+
+/// Makes `scenario` independent of the user's machine: removes the search path, and makes paths
+/// below `project` relative.
+pub fn make_relative(scenario: &mut Scenario, project: &Path) {
+    scenario.options.unset("search-path");
+    for name in PATHS {
+        let path = scenario.options.get(name).map(PathBuf::from);
+        if let Some(below) = path.as_deref().and_then(|path| path.strip_prefix(project).ok()) {
+            let shown = Path::new(if name == "adapter" { "" } else { "." }).join(below);
+            scenario.options.set(name, shown.display().to_string());
+        }
+    }
+}
+
+/// Reduces the absolute paths in `scenario` to their file names, so that a published report does
+/// not reveal the user's folders.
+pub(crate) fn hide_folders(scenario: &mut Scenario) {
+    for name in PATHS {
+        let path = scenario.options.get(name).map(PathBuf::from).filter(|path| path.is_absolute());
+        if let Some(last) = path.as_deref().and_then(Path::file_name) {
+            scenario.options.set(name, last.to_string_lossy().into_owned());
+        }
+    }
+}
+
+/// The steps of `spec` that took part in the run, each with its start time. A step whose event
+/// never came is dropped, unless other steps may depend on it. The times exclude the delays by
+/// which the nemesis postponed steps.
+pub(crate) fn begun_steps(spec: &RunSpec, faults: &[FaultRecord]) -> Vec<BegunStep> {
+    // In such runs, even a step that never began influences the times and targets of other steps.
+    let keeps_all = spec.episodes || spec.steps.iter().any(Step::is_dependent);
+    // The last steps of a paced run never get a turn.
+    let planned =
+        |fault: &FaultRecord| Duration::from_nanos(fault.planned_time) - postponement(fault);
+    let timed = faults.iter().filter(|fault| fault.parameters.get(record::EVENT).is_none());
+    let last = timed.map(planned).max().filter(|_| spec.paced);
+    let had_turn =
+        |(_, step): &(usize, &Step)| step.is_at_event() || last.is_none_or(|last| step.at <= last);
+    let begun = spec.steps.iter().enumerate().filter(had_turn).filter_map(|(position, step)| {
+        let trigger = step.trigger();
+        let time = triggered_at(&spec.steps, position, faults)
+            .map(Duration::from_nanos)
+            .map(|time| time_in_steps(faults, time));
+        let has_part = time.is_some() || trigger.is_none_or(|trigger| trigger.kind.is_of_socket());
+        (has_part || keeps_all)
+            .then(|| BegunStep { step: step.clone(), time: time.unwrap_or(step.at) })
+    });
+    begun.collect()
+}

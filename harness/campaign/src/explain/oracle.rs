@@ -1,0 +1,113 @@
+//! Decides whether a run reproduces a given failure. Every command that repeats runs uses this
+//! [`Oracle`]. Pure.
+
+use std::fmt;
+
+use crate::acceptance::Accepted;
+use crate::failure::{Evidence, FaultEffects, Signature};
+
+/// Whether a run reproduced the failure that an [`Oracle`] looks for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum OracleAnswer {
+    /// The run has the wanted failure.
+    Same,
+    /// The run lacks the wanted failure, but has the described other failure, which is not
+    /// accepted.
+    Other(String),
+    /// The run could have shown the wanted failure, and did not.
+    Passed,
+    /// The run is inconclusive, for the given reason.
+    NotReached(String),
+}
+
+/// Decides whether a run reproduces one particular failure.
+#[derive(Debug, Clone)]
+pub struct Oracle {
+    /// The signatures to look for. A run that matches any of them has reproduced the failure.
+    pub wanted: Vec<Signature>,
+    /// The accepted findings. Their failures do not count as [`OracleAnswer::Other`].
+    pub accepted: Accepted,
+    pub faults: FaultEffects,
+}
+
+impl Oracle {
+    pub fn new(wanted: Vec<Signature>, faults: FaultEffects) -> Oracle {
+        Oracle { wanted, accepted: Accepted::default(), faults }
+    }
+
+    pub fn is_same(&self, seen: &Signature) -> bool {
+        self.wanted.iter().any(|wanted| wanted.names(seen))
+    }
+
+    pub(crate) fn ask(&self, run: &Evidence) -> OracleAnswer {
+        if run.failures.iter().any(|seen| self.is_same(seen)) {
+            OracleAnswer::Same
+        } else if run.failures.iter().any(Signature::is_slow_start) {
+            // The load never began, so the run says nothing about the wanted failure.
+            OracleAnswer::NotReached("start: the cluster did not start in time".to_owned())
+        } else if let Some(other) = self.accepted.remaining(run).first() {
+            OracleAnswer::Other(other.to_string())
+        } else if let Some(accepted) = run.masking_failures().next() {
+            OracleAnswer::NotReached(format!(
+                "an accepted failure may hide this failure: {accepted}"
+            ))
+        } else if let Some(gap) =
+            run.inconclusive.iter().find(|gap| self.faults.require(&gap.check))
+        {
+            OracleAnswer::NotReached(format!("{}: {}", gap.check, gap.reason))
+        } else {
+            OracleAnswer::Passed
+        }
+    }
+}
+
+impl fmt::Display for OracleAnswer {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            OracleAnswer::Same => write!(formatter, "the same failure"),
+            OracleAnswer::Other(failure) => write!(formatter, "another failure ({failure})"),
+            OracleAnswer::Passed => write!(formatter, "valid"),
+            OracleAnswer::NotReached(reason) => {
+                write!(formatter, "undecided ({})", platform::output::one_line(reason))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::acceptance::Entry;
+    use crate::failure::{InconclusiveCheck, InconclusiveKind};
+
+    const LOST: &str = "check = 'crash', message = 'lost'";
+    const GAUGE: &str = "check = 'crash', message = 'gauge'";
+    const DOWN: &str = "check = 'recovery', asked = 'status'";
+
+    #[test]
+    fn a_run_passes_only_if_it_could_have_failed() {
+        let mut oracle = Oracle::new(vec![Signature::example(LOST)], FaultEffects::Required);
+        let run = |failures| Evidence::example(&["kill"], failures);
+        assert_eq!(oracle.ask(&run(&[GAUGE, LOST])), OracleAnswer::Same);
+        assert_eq!(oracle.ask(&run(&[GAUGE])), OracleAnswer::Other("crash: gauge".to_owned()));
+
+        oracle.accepted.entries.push(Entry::example(&["kill"], &[GAUGE, DOWN, LOST]));
+        assert_eq!(oracle.ask(&run(&[LOST])), OracleAnswer::Same);
+        assert_eq!(oracle.ask(&run(&[GAUGE])), OracleAnswer::Passed);
+        assert!(matches!(oracle.ask(&run(&[DOWN])), OracleAnswer::NotReached(_)));
+
+        let skipped = Evidence {
+            inconclusive: vec![InconclusiveCheck::new(
+                InconclusiveKind::NothingTested,
+                "faults",
+                String::new(),
+            )],
+            ..run(&[])
+        };
+        assert!(matches!(oracle.ask(&skipped), OracleAnswer::NotReached(_)));
+        assert_eq!(
+            Oracle { faults: FaultEffects::Optional, ..oracle }.ask(&skipped),
+            OracleAnswer::Passed
+        );
+    }
+}

@@ -1,0 +1,120 @@
+//! Replays a sealed run with records of all events, and adds them to its report.
+//!
+//! ```text
+//! RUN ── replay ──> events with stacks, messages ── panels ──> trace.json ──> report.html
+//!     └─ replay without its last fault at an event ──┘         trace.pcap
+//! ```
+
+mod losses;
+mod panels;
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use record::program;
+use report::files;
+use report::recorded_run::{self, RecordedRun};
+use report::trace::{self, Trace};
+use sealed::events::{Observed, PACKETS};
+
+use self::panels::WithoutLast;
+use crate::executor::child_runs::ChildRuns;
+use crate::executor::folder::FolderLock;
+use crate::executor::pool::{ChildRun, Pool, Request};
+use crate::failure::FaultEffects;
+use crate::run::RunSpec;
+use crate::run::records::own_files::{self, claim};
+use crate::run::sealed_world::{self, Observation};
+use crate::scenario::triggered_at;
+
+pub use self::panels::{row};
+pub(crate) use self::panels::{Moment, NO_RETURN, call_row, function_names};
+
+/// Replays a sealed run, and adds its trace to its report. `asked` are further moments to draw. None if
+/// the user stopped the command.
+pub fn trace(
+    runs: &ChildRuns,
+    folder: &Path,
+    asked: &[Duration],
+) -> anyhow::Result<Option<Trace>> {
+    let contrast = Trace::read(folder).and_then(|earlier| earlier.contrast);
+    let asked =
+        asked.iter().map(|at| Moment { time: at.as_nanos() as u64, title: "The requested moment" });
+    let no_return =
+        contrast.iter().map(|contrast| Moment { time: contrast.moment, title: NO_RETURN });
+    let moments: Vec<Moment> = asked.chain(no_return).collect();
+    let trace = gather(runs, folder, &moments)?.map(|trace| Trace { contrast, ..trace });
+    trace.iter().try_for_each(|trace| publish(folder, trace))?;
+    Ok(trace)
+}
+
+/// Replays the run in this folder, and leaves its packets there. `moments` are drawn beside those of
+/// its faults and its violation. None if the user stopped the command.
+pub(crate) fn gather(
+    runs: &ChildRuns,
+    folder: &Path,
+    moments: &[Moment],
+) -> anyhow::Result<Option<Trace>> {
+    let run = RecordedRun::read(folder)?;
+    let results = recorded_run::results(folder)?;
+    let spec = RunSpec::from_run(folder)?
+        .observe(Observation { has_details: true, ..Observation::default() });
+    let work = folder.join("trace");
+    let _lock = FolderLock::create(&work)?;
+    let without = without_last_triggered(&spec, &run);
+    let mut requests =
+        [spec].into_iter().chain(without).zip(["same", "without"]).map(|(spec, name)| {
+            Ok(((), Request::with_scenario(&spec, String::new(), &work.join(name))?))
+        });
+    let mut pool = Pool::new(runs, 2);
+    let mut replays: Vec<ChildRun> = Vec::new();
+    while let Some(((), replay)) = pool.next_in_order(|| requests.next().transpose())? {
+        replays.push(replay);
+    }
+    let trace = (!pool.is_stopped()).then(|| {
+        let (same, observed) = records(&replays[0])?;
+        if RecordedRun::read(same)?.events != run.events {
+            bail!(
+                "the replay produced a different history\n\
+                 hint: restore any file that has changed since the run; `{} replay` names the \
+                 first difference",
+                program::command()
+            );
+        }
+        fs::rename(same.join(PACKETS), claim(folder.join(PACKETS))?)
+            .context("cannot save the packet capture")?;
+        let without = replays.get(1).and_then(|replay| {
+            let outcome = replay.evidence_of_history(FaultEffects::Optional);
+            let (_, observed) = records(replay).ok()?;
+            Some(WithoutLast { outcome: outcome.to_string(), observed })
+        });
+        Ok(panels::trace(&run, &results, &observed, without.as_ref(), moments))
+    });
+    own_files::clear(&work)?;
+    trace.transpose()
+}
+
+fn records(replay: &ChildRun) -> anyhow::Result<(&Path, Observed)> {
+    let folder = replay.folder_with_results()?;
+    Ok((folder, sealed_world::observed(folder)?))
+}
+
+/// The run without the step at an event that began last; none if no such step began.
+fn without_last_triggered(spec: &RunSpec, run: &RecordedRun) -> Option<RunSpec> {
+    let triggered = |position| Some((triggered_at(&spec.steps, position, &run.faults)?, position));
+    let (_, position) = (0..spec.steps.len()).filter_map(triggered).max()?;
+    let mut without = spec.clone();
+    without.steps.remove(position);
+    Some(without)
+}
+
+/// Writes the trace into the folder of its run, and the report with it.
+pub(crate) fn publish(folder: &Path, trace: &Trace) -> anyhow::Result<()> {
+    files::write_json(&claim(folder.join(trace::FILE))?, trace)?;
+    let run = RecordedRun::read(folder)?;
+    let results = recorded_run::results(folder)?;
+    files::write_report(folder, &run.info, &run.facts, &results, &run.events, &run.faults)?;
+    Ok(())
+}

@@ -1,0 +1,450 @@
+//! Writes the files of each finding: the page `findings/N.html`, the same content as Markdown in `N.md`
+//! for an issue tracker, and the scenario `N.toml` for `confirm` and `accept`.
+//!
+//! Page and text begin with what leads to the cause: the title, the command, the counterexample, the
+//! faults and the node's log. All of that comes from one run, so it is there as soon as the run ends.
+
+mod clues;
+mod html;
+mod markdown;
+mod service_clues;
+mod sketch;
+
+use std::path::{Path, PathBuf};
+
+use report::recorded_run::RecordedRun;
+use report::results::{Results, RunInfo};
+use report::trace::{Row, Trace};
+use report::{disk_losses, files, recorded_run, words};
+
+use self::clues::FailureContext;
+use crate::acceptance::EntrySignatures;
+use crate::evaluation::released::FindingJson;
+use crate::evaluation::{Campaign, Evaluation, FailureAge, finding_file};
+use crate::explain::kept_test::{self, KeptTest};
+use crate::failure::{Failure, START};
+use crate::grouping::Finding;
+use crate::outcome::{RunFailure, ShrinkStage, UsualLines};
+use crate::run::detection;
+use crate::run::prepare::subject::DEFAULT_SYSTEM;
+use crate::run::process::command_line;
+use crate::run::records::own_files::{self, claim};
+use crate::run::records::recorded_images;
+use crate::scenario::{Identity, Scenario};
+
+const EXTENSIONS: [&str; 3] = ["html", "md", "toml"];
+/// The options of a run that change the system under test, and are therefore listed on the page.
+const SETTINGS: [&str; 6] = ["settings", "snapshot-entries", "read-mode", "fsync", "shards", "bug"];
+
+const OVERLOAD: &str = "The load exceeded the system's fault-free throughput, which may be the \
+                        cause. Try the scenario with a lower --rate.";
+
+/// Everything that the page and the Markdown text of one finding show.
+struct BugReport<'a> {
+    number: usize,
+    finding: &'a Finding,
+    /// The primary failure in the finding's smallest run.
+    shown: &'a RunFailure,
+    /// The name and version of the system under test.
+    system: String,
+    facts: Vec<PageFact>,
+    /// `None` for a finding in the store's simulation, and if the files of the run are gone.
+    run: Option<ShownRun>,
+    /// The path of `N.toml` relative to the working directory. `None` if the file is elsewhere.
+    scenario_file: Option<PathBuf>,
+    trace: Trace,
+    /// The functions that the failed run called and few other runs did.
+    rare: Vec<Row>,
+}
+
+/// One line in the page's list of versions and settings.
+struct PageFact {
+    name: &'static str,
+    value: String,
+}
+
+/// The parts of a finding's page that are read from the files of its smallest run.
+struct ShownRun {
+    recorded: RecordedRun,
+    results: Results,
+    failure: Failure,
+    clues: FailureContext,
+    scenario: Scenario,
+    /// Whether the system could not keep up with the load even without faults.
+    is_overloaded: bool,
+}
+
+/// Writes the files of a campaign's findings, and skips the findings that have not changed.
+#[derive(Default)]
+pub(crate) struct FindingPages {
+    /// A serialized form of each finding as it was last written.
+    written: Vec<String>,
+}
+
+impl FindingPages {
+    /// Number of findings at the last call of [`FindingPages::write`].
+    pub fn count(&self) -> usize {
+        self.written.len()
+    }
+
+    /// Writes the files into the campaign's folder `root`. `rare_calls` selects the functions of a trace
+    /// that few other runs called.
+    pub fn write(
+        &mut self,
+        root: &Path,
+        campaign: &mut Campaign,
+        evaluation: &Evaluation,
+        rare_calls: &dyn Fn(&Trace) -> Vec<Row>,
+    ) -> anyhow::Result<()> {
+        let findings = &evaluation.findings;
+        self.written.resize(findings.len(), String::new());
+        for ((number, finding), written) in (1..).zip(findings).zip(&mut self.written) {
+            // A scenario file leaves out the failures of other findings, and so depends on their number.
+            let content = (
+                FindingJson::new(finding, FailureAge::default()),
+                finding.explanation.revision,
+                findings.len(),
+            );
+            let content = serde_json::to_string(&content)?;
+            if *written == content {
+                continue;
+            }
+            let mut report =
+                BugReport::new(root, number, finding, evaluation, &campaign.usual_lines);
+            report.rare = rare_calls(&report.trace);
+            report.write(root)?;
+            // A cluster that did not start has no results to show, but still needs a scenario for `accept`.
+            let unstarted =
+                finding.example.run.folder.as_ref().filter(|_| finding.signature().check == START);
+            if let Some(scenario) =
+                unstarted.and_then(|run| kept_test(&root.join(run), finding, evaluation))
+            {
+                scenario.write(&claim(root.join(finding_file(number, "toml")))?)?;
+            }
+            *written = content;
+        }
+        campaign.lacks_finding_pages = false;
+        // When two findings turn out to be one, the files with the highest number are left over.
+        let surplus = findings.len() + 1..;
+        for number in surplus.take_while(|it| root.join(finding_file(*it, "html")).exists()) {
+            for extension in EXTENSIONS {
+                own_files::remove_file(&root.join(finding_file(number, extension)))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The scenario of the run in `folder`, with the failures that `accept` should list for `finding`. These
+/// are the failures of all its runs, except those that belong to another finding.
+fn kept_test(folder: &Path, finding: &Finding, evaluation: &Evaluation) -> Option<Scenario> {
+    let mut named = EntrySignatures::default();
+    named.add(std::slice::from_ref(finding.signature()));
+    for occurrence in &finding.occurrences {
+        let had = occurrence.possible_causes();
+        let others = || {
+            evaluation
+                .failing_findings()
+                .filter(|it| it.needs().is_none_or(|needs| had.meet(needs)))
+        };
+        let own = occurrence.signatures().filter(|failure| {
+            finding.profile.has_primary_failure_like(failure)
+                || !others().any(|other| other.profile.has_primary_failure_like(failure))
+        });
+        named.add(&Vec::from_iter(own.cloned()));
+    }
+    let mut test =
+        KeptTest::of_run(folder, &[&named.failures[..], &named.consequences].concat()).ok()?;
+    test.finding = Identity {
+        title: finding.title(),
+        fixed_settings: finding.trigger.clone().unwrap_or_default().untested,
+        needs: finding.needs().cloned(),
+        rate: finding.explanation.rate,
+        failures: named.failures,
+        consequences: named.consequences,
+        ..test.finding
+    };
+    if let Some(had) = test.finding.had.as_mut().filter(|_| finding.signature().check == START) {
+        had.settings = finding.common_settings();
+    }
+    Some(test.into_scenario())
+}
+
+impl ShownRun {
+    fn read(
+        folder: &Path,
+        finding: &Finding,
+        evaluation: &Evaluation,
+        usual: &UsualLines,
+    ) -> Option<ShownRun> {
+        let recorded = RecordedRun::read(folder).ok()?;
+        let results = recorded_run::results(folder).ok()?;
+        let failure = detection::find(folder, &finding.signature().in_any_workload())?;
+        let mut scenario = kept_test(folder, finding, evaluation)?;
+        scenario.about = finding.title();
+        let clues = FailureContext::new(folder, &recorded, &failure, usual);
+        let figures = recorded_run::figures(folder).ok().flatten();
+        let is_overloaded = figures.is_some_and(|figures| figures.is_overloaded());
+        Some(ShownRun { recorded, results, failure, clues, scenario, is_overloaded })
+    }
+
+    fn facts(&self, needs_posix: bool) -> Vec<PageFact> {
+        let RecordedRun { info, faults, .. } = &self.recorded;
+        let fact = |name, value| PageFact { name, value };
+        let rate = self.scenario.options.get("rate").unwrap_or_default();
+        let mut facts = vec![fact("Version", version(info))];
+        let images = recorded_images::of_run(info);
+        facts.extend(images.map(|(source, digest)| fact("Image", format!("{source}, {digest}"))));
+        facts.push(fact("Settings", settings(info)));
+        facts.push(fact("Workload", format!("{}, {rate} operations a second", info.workload)));
+        let model = match needs_posix {
+            true => {
+                Some("needs the disk model posix: the same scenario passed under ext4".to_owned())
+            }
+            false => disk_losses::model_of(faults),
+        };
+        facts.extend(model.map(|model| fact("Disks", format!("It {model}."))));
+        facts
+    }
+
+    /// One line of text for each fault that was injected, sorted by time.
+    fn faults(&self) -> Vec<String> {
+        let records = self.recorded.faults.iter();
+        let mut began: Vec<_> =
+            records.filter_map(|fault| Some((fault.installed_time?, fault))).collect();
+        began.sort_by_key(|(time, _)| *time);
+        let lines = began.into_iter().map(|(time, fault)| {
+            let end = fault.healed_time.map_or("the end".to_owned(), words::moment);
+            format!("{} to {end}: {}", words::moment(time), fault.description)
+        });
+        lines.collect()
+    }
+
+    /// The scenario as the page prints it: without local paths, and without the table for `accept`.
+    fn scenario_text(&self) -> String {
+        let mut scenario = Scenario::clone(&self.scenario);
+        scenario.finding = None;
+        scenario.options.unset("search-path");
+        kept_test::hide_folders(&mut scenario);
+        scenario.text()
+    }
+}
+
+/// The name and version of the system. In an upgrade test, either version may have the defect.
+fn version(info: &RunInfo) -> String {
+    let upgrade = if info.options["upgrade_to"].is_null() { "" } else { " or its upgrade" };
+    info.system_with_version() + upgrade
+}
+
+fn settings(info: &RunInfo) -> String {
+    let option = |name: &&str| {
+        let stored = name.replace('-', "_");
+        let value = Some(&info.options[&stored])
+            .filter(|value| !value.is_null() && !info.ignores(&stored))?;
+        Some(format!("{name} {}", value.as_str().map_or_else(|| value.to_string(), str::to_owned)))
+    };
+    let services = info.services().map(|services| format!(" ({services})"));
+    let nodes = words::counted(u64::from(info.nodes), "node") + &services.unwrap_or_default();
+    let all =
+        [nodes].into_iter().chain(SETTINGS.iter().filter_map(option)).chain(info.setup.clone());
+    all.collect::<Vec<_>>().join("; ")
+}
+
+impl BugReport<'_> {
+    fn new<'a>(
+        root: &Path,
+        number: usize,
+        finding: &'a Finding,
+        evaluation: &Evaluation,
+        usual: &UsualLines,
+    ) -> BugReport<'a> {
+        let shown = finding.smallest.primary();
+        let folder = finding.smallest.run.folder.as_ref().map(|folder| root.join(folder));
+        let mut run =
+            folder.as_ref().and_then(|folder| ShownRun::read(folder, finding, evaluation, usual));
+        let trace = folder.as_deref().and_then(Trace::read).unwrap_or_default();
+        let here = std::env::current_dir().unwrap_or_default();
+        let scenario_file = here.join(root).join(finding_file(number, "toml"));
+        let scenario_file = scenario_file.strip_prefix(&here).ok().map(Path::to_owned);
+        if let Some(ShownRun { scenario, .. }) = &mut run {
+            let given_path = finding
+                .example
+                .run
+                .generated
+                .as_ref()
+                .and_then(|case| case.spec.search_path.clone());
+            scenario.options.unset("search-path");
+            // Relative paths are looked up from the scenario file, so they work only inside the project.
+            if scenario_file.is_some() {
+                kept_test::make_relative(scenario, &here);
+            }
+            given_path.into_iter().for_each(|path| scenario.options.set("search-path", path));
+        }
+
+        let mut facts =
+            run.as_ref().map(|run| run.facts(finding.needs_posix())).unwrap_or_default();
+        let with_other_seeds =
+            finding.explanation.rate.map(|rate| format!("; in {rate} runs with other seeds"));
+        let after = words::duration((finding.found_after() * 1e9) as u64);
+        facts.extend([
+            PageFact {
+                name: "Seen",
+                value: finding.describe_frequency() + &with_other_seeds.unwrap_or_default(),
+            },
+            PageFact {
+                name: "Found by",
+                value: format!("Breakwater {}, after {after}", crate::host::version()),
+            },
+        ]);
+        let version = run.as_ref().map(|run| version(&run.recorded.info));
+        BugReport {
+            number,
+            finding,
+            shown,
+            system: version.unwrap_or_else(|| {
+                match finding.profile.system.as_str() {
+                    "" => DEFAULT_SYSTEM,
+                    name => name,
+                }
+                .to_owned()
+            }),
+            facts,
+            run,
+            scenario_file,
+            rare: Vec::new(),
+            trace,
+        }
+    }
+
+    fn write(&self, root: &Path) -> anyhow::Result<()> {
+        let path = |extension| root.join(finding_file(self.number, extension));
+        match &self.run {
+            Some(run) => run.scenario.write(&claim(path("toml"))?)?,
+            // The file may be left over from another finding that had this number.
+            None if self.finding.example.run.folder.is_none() => {
+                own_files::remove_file(&path("toml"))?
+            }
+            None => {}
+        }
+        files::write_atomically(&claim(path("html"))?, html::render(self).as_bytes())?;
+        Ok(files::write_atomically(&claim(path("md"))?, markdown::render(self).text().as_bytes())?)
+    }
+
+    fn title(&self) -> String {
+        format!("{}: {}", self.system, self.finding.title())
+    }
+
+    /// The first sentence of the page, such as `Invalid: this failure occurred in 4 runs.`
+    fn verdict_sentence(&self) -> String {
+        let verdict = match (self.finding.is_failure(), self.finding.accepted()) {
+            (true, _) => "Invalid",
+            (false, Some(_)) => "Accepted as a known bug",
+            (false, None) => "Possible artefact of the simulation",
+        };
+        format!("{verdict}: this failure occurred {}.", self.finding.describe_frequency())
+    }
+
+    /// Whether the harness ran inside a container image. Only `replay` can repeat such a run.
+    fn has_harness_image(&self) -> bool {
+        self.run.as_ref().is_some_and(|run| recorded_images::has_harness_image(&run.recorded.info))
+    }
+
+    /// The command that repeats the shown run from the file `scenario`, or else from `N.toml`.
+    fn command(&self, scenario: Option<&Path>) -> String {
+        let words = match &self.finding.smallest.run.folder {
+            Some(run) if self.has_harness_image() => {
+                ["replay".to_owned(), command_line::quoted(run.as_ref())]
+            }
+            _ if self.run.is_none() => return self.finding.smallest.run.local_command().to_owned(),
+            _ => {
+                let saved = PathBuf::from(format!("{}.toml", self.number));
+                [
+                    "--scenario".to_owned(),
+                    command_line::quoted(scenario.unwrap_or(&saved).as_os_str()),
+                ]
+            }
+        };
+        command_line::with_arguments(&words)
+    }
+
+    /// Tells the reader how to use the command, and how reliably it repeats the failure.
+    fn instructions(&self) -> String {
+        let Some(ShownRun { scenario, .. }) = &self.run else {
+            // Only the store's simulation has neither files nor a named system.
+            let is_simulated =
+                self.finding.example.run.folder.is_none() && self.finding.profile.system.is_empty();
+            return if is_simulated {
+                "This repeats the simulated run exactly."
+            } else if self.finding.signature().check == START {
+                "This starts the same cluster."
+            } else {
+                "The files of the failed run have been deleted."
+            }
+            .to_owned();
+        };
+        if self.has_harness_image() {
+            return "Run the command in the results folder of the suite run or search. It repeats \
+                    the run exactly, in the image that made it."
+                .to_owned();
+        }
+        let mut text = format!("Save the scenario as {}.toml. ", self.number);
+        text += match self.finding.explanation.shrink_stage() {
+            Some(ShrinkStage::Shrunk) => "The scenario is shrunk. ",
+            Some(ShrinkStage::Reduced | ShrinkStage::PartlyShrunk) => {
+                "The scenario is shrunk, as far as the time allowed. "
+            }
+            None => "The scenario is not shrunk. ",
+        };
+        text += if self.finding.smallest.run.is_sealed {
+            "It runs in a deterministic simulation, and repeats exactly with the same programs on the same kind of machine. Elsewhere, `replay` the folder of its run, which keeps these programs, or add --runs 20."
+        } else {
+            "Timing varies between runs, so add --runs 20 to reproduce the failure."
+        };
+        if scenario.options.get("adapter").is_some() {
+            text += " It needs the system's adapter file; if that has moved, pass --adapter FILE.";
+        }
+        let file = format!("{}.toml", self.number);
+        let leave_out = if self.finding.can_be_accepted() { "" } else { " --leave-out TRIGGER" };
+        text += &format!(" `accept {file} --issue LINK{leave_out}` keeps it from failing CI, ");
+        text + &format!("and `confirm {file}` tests a fix.")
+    }
+
+    /// The last two steps of the checker's explanation. The last step alone would be unclear, because it
+    /// refers to the step before.
+    fn conclusion(&self) -> String {
+        self.shown
+            .explanation
+            .rchunks(2)
+            .next()
+            .map_or_else(|| self.shown.summary.clone(), |steps| steps.join(" "))
+    }
+
+    /// A sentence about the finding's trigger, which is shown above the list of faults.
+    fn needs(&self) -> String {
+        let trigger = self.finding.describe_trigger().unwrap_or_default();
+        format!(
+            "It {}{trigger}.",
+            if self.finding.needs().is_some() || trigger.starts_with("occurred") {
+                ""
+            } else {
+                "was "
+            }
+        )
+    }
+
+    /// Warnings at the top of the page: the finding is accepted, suspected, or was found under overload.
+    fn remarks(&self) -> Vec<String> {
+        let accepted = self
+            .finding
+            .accepted()
+            .into_iter()
+            .map(|label| format!("Known issue: {}", label.issue));
+        let overload = self.run.iter().filter(|run| run.is_overloaded).map(|_| OVERLOAD.to_owned());
+        overload.chain(accepted).chain(self.finding.describe_suspicion()).collect()
+    }
+
+    /// The last fault that fired at an event of a node, such as a sync, with the node's stack at that time.
+    fn last_stack(&self) -> Option<&Row> {
+        self.trace.strikes.iter().map(|strike| &strike.fault).rfind(|fault| !fault.stack.is_empty())
+    }
+}

@@ -1,0 +1,162 @@
+//! Markdown: `summary.md` of a suite or a search for the page of a CI job, and the text of a
+//! finding.
+
+use std::fs::File;
+use std::io::Write;
+use std::path::Path;
+
+use platform::output;
+use report::{files, words};
+
+use crate::executor::folder::SUMMARY;
+use crate::run::records::own_files::claim;
+
+/// The environment variable that names the file which GitHub Actions shows on the page of a job.
+const JOB_SUMMARY_VARIABLE: &str = "GITHUB_STEP_SUMMARY";
+/// Maximum number of rows of a table or list. GitHub drops a summary of more than 1 MiB.
+const ITEMS_MAX: usize = 40;
+/// Maximum number of characters of one escaped text.
+const CHARACTERS_MAX: usize = 600;
+
+/// A Markdown document. All texts are escaped, because they can come from the system under test.
+pub(crate) struct JobSummary(String);
+
+impl JobSummary {
+    pub fn new(title: &str) -> JobSummary {
+        JobSummary(format!("## {}\n\n", escaped(title)))
+    }
+
+    pub fn paragraph(&mut self, text: &str) {
+        self.0 += &format!("{}\n\n", escaped(text));
+    }
+
+    pub fn heading(&mut self, text: &str) {
+        self.0 += &format!("### {}\n\n", escaped(text));
+    }
+
+    /// Adds `text` as an indented code block, which must follow a paragraph or a heading.
+    pub fn code(&mut self, text: &str) {
+        self.0 += &block(&output::printable(text.trim_end()));
+    }
+
+    /// Adds a table. The caller must have converted the cells to Markdown, for example with
+    /// [`escaped`].
+    pub fn table<const N: usize>(&mut self, head: [&str; N], rows: &[[String; N]]) {
+        self.0 += &format!("| {} |\n|{}\n", head.join(" | "), "---|".repeat(N));
+        self.lines(rows.iter().map(|row| format!("| {} |\n", row.join(" | "))));
+    }
+
+    /// Adds a heading and a bullet list of `lines`. Adds nothing if `lines` is empty.
+    pub fn list(&mut self, heading: &str, lines: &[impl AsRef<str>]) {
+        if !lines.is_empty() {
+            self.0 += &format!("### {heading} ({})\n\n", lines.len());
+            self.lines(lines.iter().map(|line| format!("- {}\n", escaped(line.as_ref()))));
+        }
+    }
+
+    fn lines(&mut self, lines: impl ExactSizeIterator<Item = String>) {
+        let more = lines.len().saturating_sub(ITEMS_MAX);
+        self.0.extend(lines.take(ITEMS_MAX));
+        self.0.push('\n');
+        if more > 0 {
+            self.paragraph(&format!("{more} more are not shown."));
+        }
+    }
+
+    pub fn text(&self) -> &str {
+        &self.0
+    }
+
+    /// Writes the document to `summary.md` in `folder`. Under GitHub Actions, also appends it to
+    /// the page of the job.
+    pub(crate) fn publish(&self, folder: &Path) -> anyhow::Result<()> {
+        let bytes = self.text().as_bytes();
+        if let Some(path) = std::env::var_os(JOB_SUMMARY_VARIABLE).filter(|path| !path.is_empty()) {
+            let page = File::options().append(true).create(true).open(&path);
+            // The exit code must stay that of the verdict.
+            if let Err(error) = page.and_then(|mut page| page.write_all(bytes)) {
+                output::note(&format!(
+                    "warning: cannot write {} ({JOB_SUMMARY_VARIABLE}): {error}",
+                    path.display()
+                ));
+            }
+        }
+        Ok(files::write_atomically(&claim(folder.join(SUMMARY))?, bytes)?)
+    }
+}
+
+/// Formats `text` as an indented code block. Unlike a fenced block, an indented one cannot be
+/// closed by its content.
+fn block(text: &str) -> String {
+    format!("    {}\n\n", text.replace(['\r', '\n'], "\n    "))
+}
+
+/// Converts `text` to one line of Markdown in which no character acts as markup.
+///
+/// URLs become autolinks (`<https://...>`) instead of being escaped, because GitHub would include
+/// the backslashes in the link.
+pub fn escaped(text: &str) -> String {
+    let text = words::shorten(text.trim(), CHARACTERS_MAX);
+    let mut rest = &text[..];
+    let mut line = String::new();
+    while let Some(start) =
+        ["https://", "http://"].iter().filter_map(|scheme| rest.find(scheme)).min()
+    {
+        let word = rest[start..]
+            .split(|sign: char| !sign.is_ascii_graphic() || "<>`|\\\"".contains(sign))
+            .next();
+        let address = word.unwrap_or_default().trim_end_matches([')', ':', ';', ',', '.', '\'']);
+        line += &format!("{}<{address}>", without_markup(&rest[..start], line.is_empty()));
+        rest = &rest[start + address.len()..];
+    }
+    let end = without_markup(rest, line.is_empty());
+    line + &end
+}
+
+fn without_markup(text: &str, starts_line: bool) -> String {
+    let mut line = String::new();
+    for character in text.chars() {
+        let starts_list =
+            starts_line && "-+.)".contains(character) && line.chars().all(char::is_numeric);
+        if starts_list || "\\`*_[]<>&|~#$".contains(character) {
+            line.push('\\');
+        }
+        line.push(if character.is_control() { ' ' } else { character });
+    }
+    line
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_of_a_system_stays_text() {
+        let mut summary = JobSummary::new("<b>");
+        summary.heading("![x](y)");
+        summary.paragraph("1. lost\n# `key`");
+        summary.code("echo '\n```\n<i>'");
+        assert_eq!(
+            summary.text(),
+            "## \\<b\\>\n\n### !\\[x\\](y)\n\n1\\. lost \\# \\`key\\`\n\n    \
+             echo '\n    ```\n    <i>'\n\n"
+        );
+    }
+
+    #[test]
+    fn a_link_stays_whole() {
+        assert_eq!(escaped("http://a:1|b"), "<http://a:1>\\|b");
+        assert_eq!(
+            escaped("a_b (https://a.example/my_db#1): http://b><i>"),
+            "a\\_b (<https://a.example/my_db#1>): <http://b>\\>\\<i\\>"
+        );
+    }
+
+    #[test]
+    fn a_long_list_is_cut_and_says_so() {
+        let mut summary = JobSummary::new("night");
+        summary.list("Cases", &["x".repeat(10_000).as_str(); 1_000]);
+        assert!(summary.text().len() < 30_000);
+        assert!(summary.text().ends_with("960 more are not shown.\n\n"));
+    }
+}

@@ -1,0 +1,95 @@
+//! Finds, prunes and exports the searches in a folder of results.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use super::GROUP;
+use super::state::{FILE, State, verdict_words};
+use crate::evaluation::COMPARED_MAX;
+use crate::executor::archive::{ExportedCampaign, Pruned, Retention};
+use crate::executor::exported;
+use crate::executor::folder::{CampaignFolder, CampaignFolders};
+use crate::run::records::own_files;
+
+/// A search in its folder.
+pub(super) struct StoredSearch {
+    pub(super) night: CampaignFolder,
+    pub(super) state: State,
+}
+
+/// The searches among these nights. A state that cannot be read gives a warning.
+pub(super) fn searches(
+    nights: impl IntoIterator<Item = CampaignFolder>,
+) -> impl Iterator<Item = StoredSearch> {
+    nights.into_iter().filter_map(|night| {
+        Some(StoredSearch { state: night.read_if_present(FILE, State::read_file)?, night })
+    })
+}
+
+/// Compares the search in this folder with the earlier searches of its system.
+pub(super) fn compare(state: &mut State, folder: &Path, nights: &CampaignFolders) {
+    let own = CampaignFolder { path: folder.to_owned() };
+    // The number of a shard's folder says nothing about the merged nights.
+    let is_earlier =
+        |night: &CampaignFolder| folder.parent() != Some(nights.path()) || night.age() < own.age();
+    let earlier =
+        searches(nights.dated().filter(is_earlier)).filter(|it| it.state.has_system_of(state));
+    let earlier = Vec::from_iter(earlier.take(COMPARED_MAX));
+    state
+        .campaign
+        .compare(own.name(), earlier.iter().map(|it| (it.night.name(), &it.state.campaign)));
+}
+
+/// The fault plans of the store's simulation that the search in this folder has written.
+pub(super) fn plans(search: &Path) -> Vec<PathBuf> {
+    let files = own_files::of_campaign(search).into_iter().map(|file| file.path());
+    let is_plan = |file: &PathBuf| {
+        file.parent() == Some(search) && file.extension().is_some_and(|it| it == "toml")
+    };
+    files.filter(is_plan).collect()
+}
+
+/// Removes the oldest searches of each system with its settings. A search keeps no valid runs, and
+/// folders that the user has named stay as they are.
+pub fn prune(nights: &CampaignFolders, retention: &Retention) -> anyhow::Result<Pruned> {
+    let mut pruned = Pruned::default();
+    let mut counts = BTreeMap::new();
+    for StoredSearch { night, state } in
+        searches(nights.dated().filter(|_| nights.group() == GROUP))
+    {
+        let count: &mut usize =
+            counts.entry((state.system, state.adapter, state.settings)).or_default();
+        *count += 1;
+        let is_removed = *count > retention.keep.get() && pruned.remove(&night)?;
+        pruned.kept += usize::from(!is_removed);
+    }
+    Ok(pruned)
+}
+
+/// Copies the pages, findings and plans of all searches to `site`. Returns the searches, newest
+/// first.
+pub fn export(
+    folder: &CampaignFolders,
+    site: &CampaignFolders,
+) -> anyhow::Result<Vec<ExportedCampaign>> {
+    let mut nights = Vec::new();
+    for StoredSearch { night, state } in searches(folder.all()) {
+        exported::copy_pages(&night.path, &site.campaign(night.name()).path)?;
+        let evaluation = state.evaluate();
+        let runs = evaluation.linked_folders();
+        let kept = state.campaign.journal.runs.iter().filter_map(|run| run.folder.as_deref());
+        let kept = kept.filter(|run| night.path.join(run).exists());
+        nights.push(ExportedCampaign {
+            name: night.name().to_owned(),
+            age: night.age(),
+            exit: evaluation.tally().exit(),
+            word: verdict_words(&evaluation),
+            totals: format!("Runs of {}: {}", state.system, state.effort(&evaluation.counts)),
+            job_url: evaluation.job.url.clone(),
+            failures: evaluation.failing_items().map(|item| item.title.clone()).collect(),
+            further_runs: kept.map(str::to_owned).filter(|run| !runs.contains(run)).collect(),
+            runs,
+        });
+    }
+    Ok(nights)
+}

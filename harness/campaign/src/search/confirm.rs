@@ -1,0 +1,191 @@
+//! The search of `confirm`: the scenario of a finding with new seeds, in turn with runs that a search
+//! draws from the finding's workloads and kinds of fault.
+
+use std::cell::RefCell;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use platform::output;
+use report::recorded_run::RecordedRun;
+
+use super::corpus::Corpus;
+use super::places::Places;
+use super::plan::{Common, Plan};
+use super::space::Space;
+use super::strategy::Search;
+use crate::executor::child_runs::ChildRuns;
+use crate::executor::folder::RUNS;
+use crate::executor::jobs::{EndedJob, Job, JobLimits, execute};
+use crate::executor::pool::through_scenario;
+use crate::explain::confirmation::{Confirmation, RunOrigin};
+use crate::explain::oracle::{Oracle, OracleAnswer};
+use crate::explain::seeds::ask_about_steps;
+use crate::run::prepare::subject::Subject;
+use crate::run::{RunSpec, sealed_world};
+use crate::scenario::{Identity, Step};
+
+/// Time after the budget at which runs are stopped.
+const GRACE: Duration = Duration::from_secs(30);
+
+/// The inputs of `confirm`.
+pub struct Question<'a> {
+    /// The recorded run, on the programs as they are now.
+    pub spec: RunSpec,
+    pub subject: Subject,
+    pub finding: &'a Identity,
+    pub oracle: Oracle,
+    pub folder: &'a Path,
+    pub jobs: usize,
+    pub deadline: Instant,
+    /// The number of passes that are enough, if the user has named it.
+    pub runs: Option<u32>,
+}
+
+pub struct Confirmed {
+    pub account: Confirmation,
+    /// The first run with the failure, and the first run with another failure.
+    pub failed_runs: Vec<FailedRun>,
+}
+
+pub(crate) struct FailedRun {
+    pub answer: OracleAnswer,
+    pub folder: PathBuf,
+}
+
+struct Confirmer<'a> {
+    question: &'a Question<'a>,
+    /// The recorded run, as a file in which its steps keep their seeds.
+    scenario: RunSpec,
+    next_seed: u64,
+    search: Search,
+    corpus: Corpus,
+    result: Confirmed,
+}
+
+pub fn confirm(runs: &ChildRuns, question: &Question<'_>) -> anyhow::Result<Confirmed> {
+    let Question { spec, subject, finding, folder, jobs, .. } = question;
+    let acted = (1..).zip(&spec.steps).filter(|(number, _)| !finding.idle_steps.contains(number));
+    let kinds = Vec::from_iter(acted.map(|(_, step)| step.fault.as_str()));
+    let seed = spec.seed.unwrap_or_default();
+    let space = Space::around(subject, spec, &kinds)?;
+    let account = Confirmation {
+        rate: finding.rate,
+        asked: question.runs,
+        can_search: !space.faults(spec.world).is_empty(),
+        has_untried_points: spec.steps.iter().any(Step::is_at_event),
+        ..Confirmation::default()
+    };
+    let common = Common { subject: Some(subject.clone()), ..Common::default() };
+    let confirmer = RefCell::new(Confirmer {
+        question,
+        scenario: through_scenario(
+            &RunSpec { near: None, ..spec.clone() },
+            String::new(),
+            &folder.join(RUNS),
+        )?,
+        next_seed: seed,
+        search: Search::new(Plan {
+            seed,
+            space,
+            world: Some(spec.world),
+            places: Places::Jobs(1),
+            common,
+            without: Vec::new(),
+        }),
+        corpus: Corpus::default(),
+        result: Confirmed { account, failed_runs: Vec::new() },
+    });
+    let limits =
+        JobLimits { jobs: *jobs, deadline: Some(question.deadline), grace: Some(GRACE), reruns: 0 };
+    let next = || Vec::from_iter(confirmer.borrow_mut().next());
+    let done = |ended: EndedJob| {
+        confirmer.borrow_mut().add(&ended);
+        Ok(())
+    };
+    // The recorded run comes alone, because it is the most likely to fail.
+    execute(runs, folder, next(), limits, Vec::new, done)?;
+    execute(runs, folder, Vec::new(), limits, next, done)?;
+    Ok(confirmer.into_inner().result)
+}
+
+impl Confirmer<'_> {
+    fn next(&mut self) -> Option<Job> {
+        if self.result.account.start()? == RunOrigin::Scenario {
+            let seed = self.next_seed;
+            self.next_seed = seed.wrapping_add(1);
+            let name = format!("scenario-{seed}");
+            return Some(Job {
+                is_short: self.scenario.is_sealed(),
+                ..Job::new(&name, self.scenario.clone(), seed, name.clone())
+            });
+        }
+        let job = self.search.next(&mut self.corpus, self.question.spec.world, Duration::MAX);
+        // The load and the settings stay as they were recorded.
+        let drawn = &job.spec;
+        let recorded =
+            RunSpec { near: None, observe: drawn.observe.clone(), ..self.question.spec.clone() };
+        let spec = recorded
+            .seed(job.seed)
+            .nodes(drawn.nodes)
+            .steps(drawn.steps.clone())
+            .episodes(drawn.episodes)
+            .await_recovery(drawn.await_recovery)
+            .ending(drawn.ending);
+        let spec = spec
+            .faults(&drawn.faults)
+            .fault_order(drawn.program)
+            .faults_at_once(drawn.faults_at_once);
+        Some(Job { spec: spec.time_limit(drawn.time_limit, drawn.interval), ..job })
+    }
+
+    fn add(&mut self, EndedJob { run, record, evidence, .. }: &EndedJob) {
+        let Question { oracle, finding, spec, .. } = self.question;
+        let started = self.search.ended(&record.case);
+        let source = if started.is_some() { RunOrigin::Search } else { RunOrigin::Scenario };
+        let known =
+            finding.needs.as_ref().or(finding.had.as_ref()).map(|needs| needs.faults.clone());
+        let needed = known.unwrap_or_else(|| spec.steps.iter().filter_map(Step::class).collect());
+        let answer = match oracle.ask(evidence) {
+            _ if source == RunOrigin::Scenario => ask_about_steps(oracle, run, &finding.idle_steps),
+            OracleAnswer::Passed if !evidence.conditions.had.meet_faults(&needed) => {
+                OracleAnswer::NotReached(
+                    "a fault of the original finding did not take effect in this run".to_owned(),
+                )
+            }
+            answer => answer,
+        };
+        if let Some((started, folder)) = started.zip(run.folder.as_ref())
+            && let Ok(read) = RecordedRun::read(folder)
+        {
+            self.corpus.learn_switches(
+                &started,
+                &read,
+                &self.search.plan.space,
+                &[],
+                Vec::new(),
+                false,
+            );
+            let observed = sealed_world::observed(folder).ok();
+            self.corpus.learn_faults(
+                &started,
+                &read,
+                observed.as_ref(),
+                &self.search.plan.space,
+                false,
+            );
+            let has_tried_all =
+                self.corpus.survey.is_complete && self.corpus.sites.have_all_been_tried();
+            self.result.account.has_untried_points &= !has_tried_all;
+        }
+        let kind = if source == RunOrigin::Search { "search" } else { "scenario" };
+        output::note(&format!("{kind}, seed {}: {answer}", record.seed));
+        let account = &mut self.result.account;
+        let is_first = answer == OracleAnswer::Same && !account.is_seen
+            || matches!(answer, OracleAnswer::Other(_)) && !account.has_other_failure;
+        account.add(source, &answer);
+        match run.folder.clone().filter(|_| is_first) {
+            Some(folder) => self.result.failed_runs.push(FailedRun { answer, folder }),
+            None => run.remove(),
+        }
+    }
+}

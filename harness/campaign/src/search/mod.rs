@@ -1,0 +1,59 @@
+//! The search of `hunt`: looks for violations until the time is up.
+//!
+//! ```text
+//! Search ── next ──> several workloads, drawn options, and a chain of episodes ──> a run ──┬──┐
+//!   ^                                                                                      │  │
+//!   └── Corpus: the pairs so far; the sites in the nodes' code, and what leads to each <───┘  │
+//! simulated clusters of the store, one after the other ─────> `scheduling` <──────────────────┘
+//! ```
+//!
+//! The description of the system gives all choices (`space`); no name of a system matters.
+//! A run is a set of `switches`, its times follow from what earlier runs have `measured`, and
+//! `untried` says what no run has had.
+//! `source` hands the runs to `scheduling` and learns from them,
+//! and `steering` keeps the search away from known findings. The `State` is written every few seconds,
+//! and a later command can continue from it.
+
+pub mod archive;
+mod behaviour;
+mod chain;
+mod corpus;
+mod coverage;
+mod draw;
+mod driver;
+
+mod function_coverage;
+mod hunted;
+
+pub mod confirm;
+mod load;
+mod measured;
+pub mod merge;
+mod page;
+mod places;
+mod plan;
+mod preflight;
+mod scope;
+mod simulated;
+mod sites;
+mod source;
+mod space;
+mod spec;
+mod start;
+mod state;
+mod status;
+mod steering;
+mod storms;
+mod strategy;
+mod summary;
+mod switches;
+mod trial;
+
+mod untried;
+
+pub use self::hunted::{Found, Hunted};
+pub use self::spec::HuntSpec;
+pub use self::start::hunt;
+
+/// Name of the folder with all searches, in that of the results.
+pub const GROUP: &str = "hunt";

@@ -1,0 +1,111 @@
+//! The inputs of a search.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::places::Places;
+use super::space::Space;
+use super::trial::INTERVAL_MIN;
+use crate::outcome::GeneratedCase;
+use crate::run::prepare::subject::Subject;
+use crate::run::{RunSpec, World};
+
+/// Shorter runs have no time for the longest interval between faults that is drawn.
+const SHORT_RUN: Duration = Duration::from_secs(14);
+
+/// A part of the search that a benchmark can leave out, to see what it adds.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum, Serialize, Deserialize,
+)]
+#[serde(rename_all = "kebab-case")]
+pub enum Technique {
+    /// Several workloads in a run, with a random load
+    Workloads,
+    /// More than one episode in a run
+    Episodes,
+    /// Windows at the sites of earlier runs
+    Windows,
+    /// Runs that keep a cluster between leaders
+    Storms,
+    /// In storms: faults at the first steps of a new leader
+    NewLeaders,
+    /// In storms: restarts at once
+    Restarts,
+    /// Has no effect; earlier releases had this technique
+    Holds,
+    /// In storms: slow links
+    Latency,
+    /// In storms: five nodes
+    FiveNodes,
+    /// In storms: two candidates of one term
+    Contests,
+    /// In storms: faults of the current leader
+    Leaders,
+    /// In storms: one partition after the other
+    Splits,
+}
+
+/// The options that all runs have. They replace drawn ones.
+#[derive(Default)]
+pub(super) struct Common {
+    /// The system; none for the default one.
+    pub(super) subject: Option<Subject>,
+    pub(super) bug: Option<String>,
+    pub(super) time_limit: Option<Duration>,
+    pub(super) without_operations: Option<String>,
+    pub(super) programs: Option<PathBuf>,
+    pub(super) upgrade_to: Option<PathBuf>,
+    /// Whether a run ends at its first crash. A run must go on after an accepted crash, or that
+    /// crash would hide the rest of the run.
+    pub(super) stops_at_crash: bool,
+}
+
+impl Common {
+    /// The whole run of a trial, without its seed.
+    pub(super) fn run(&self, trial: &GeneratedCase) -> RunSpec {
+        let mut spec =
+            self.subject.iter().fold(trial.spec.clone(), |spec, subject| subject.applied_to(spec));
+        spec.bug.clone_from(&self.bug);
+        spec.stop_at_crash = self.stops_at_crash;
+        spec.programs.clone_from(&self.programs);
+        // Only a fault restarts a node.
+        spec.upgrade_to = self.upgrade_to.clone().filter(|_| !trial.kinds().is_empty());
+        if let Some(names) = &self.without_operations {
+            let all = BTreeSet::from_iter(names.split(',').chain(spec.left_out_operations()));
+            spec.without_operations = Some(Vec::from_iter(all).join(","));
+        }
+        match self.time_limit {
+            Some(limit) if limit < SHORT_RUN => spec.time_limit(limit, INTERVAL_MIN),
+            Some(limit) => spec.duration(limit),
+            None => spec,
+        }
+    }
+}
+
+/// The inputs of a search.
+pub(super) struct Plan {
+    pub(super) seed: u64,
+    pub(super) space: Space,
+    /// The world of all runs; none for both.
+    pub(super) world: Option<World>,
+    pub(super) places: Places,
+    pub(super) common: Common,
+    pub(super) without: Vec<Technique>,
+}
+
+impl Plan {
+    pub(super) fn has(&self, technique: Technique) -> bool {
+        !self.without.contains(&technique)
+    }
+
+    /// Whether simulated clusters are searched beside the runs.
+    pub(super) fn simulates(&self) -> bool {
+        super::simulated::EXPLORER.get().is_some()
+            && self.space.description.hunt().simulation
+            && !self.space.is_narrowed
+            && self.world != Some(World::Sealed)
+    }
+}

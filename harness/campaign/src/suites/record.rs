@@ -1,0 +1,458 @@
+//! `record.json`: the progress of a suite. It is written again as runs end.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use report::coverage::CoverageCell;
+use report::exit_code::Exit;
+use report::words;
+use serde::{Deserialize, Serialize};
+
+use super::last_good::{self, CaseTurns};
+use super::regressions::Changes;
+use crate::acceptance::EntryReport;
+use crate::comparison::case_figures::CaseFigures;
+use crate::comparison::series::{Kind, SAMPLES_MIN};
+use crate::evaluation::{Campaign, CampaignFacts, Evaluation, ItemKind, Note};
+use crate::executor::run_record::RunRecord;
+use crate::executor::shards::Merged;
+use crate::failure::{Evidence, Signature};
+use crate::grouping::Occurrence;
+use crate::render::markdown::JobSummary;
+
+/// Version of `record.json`.
+pub(super) const FORMAT: u32 = 1;
+
+/// A case, as nights store it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CaseRecord {
+    /// Unique name in the suite, which stays the same between its runs.
+    pub id: String,
+    pub workload: String,
+    /// As on the command line.
+    pub faults: String,
+    /// Distinguishes it from other cases with the same workload and faults.
+    pub variant: String,
+    /// All further arguments of a run.
+    pub arguments: Vec<String>,
+    /// Number of runs in a round, each with its own seed.
+    pub seeds: u32,
+}
+
+impl CaseRecord {
+    pub fn new(
+        workload: &str,
+        faults: &str,
+        own: &[String],
+        arguments: Vec<String>,
+        seeds: u32,
+    ) -> CaseRecord {
+        let variant = own.join(" ");
+        let id = [workload, faults, &variant].join(" ").trim_end().to_owned();
+        CaseRecord {
+            id,
+            workload: workload.to_owned(),
+            faults: faults.to_owned(),
+            variant,
+            arguments,
+            seeds,
+        }
+    }
+
+    pub(super) fn is_fault_free(&self) -> bool {
+        self.faults == "none" && !self.has_option("step") && !self.has_option("scenario")
+    }
+
+    /// Whether the suite's file gives it this option.
+    pub(super) fn has_option(&self, name: &str) -> bool {
+        let prefix = format!("--{name}=");
+        self.arguments.iter().any(|argument| argument.starts_with(&prefix))
+    }
+}
+
+/// The record of a suite.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Record {
+    /// [`FORMAT`].
+    pub(super) format: u32,
+    pub(super) suite: String,
+    pub(super) about: String,
+    /// Start time, UTC, RFC 3339.
+    pub(super) started: String,
+    /// Harness version and git commit.
+    pub(super) version: String,
+    /// The git commit of the working directory, which is usually that of the tested system.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) commit: Option<String>,
+    pub(super) seed: u64,
+    /// End time. None as long as the suite runs, or if it was stopped.
+    pub(super) finished: Option<String>,
+    pub(super) cases: Vec<CaseRecord>,
+    pub(super) runs: Vec<RunRecord>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) skipped: Vec<Skipped>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) merged: Option<Merged>,
+    /// The sum of the coverage of merged runs, which have none of their own.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) coverage: Vec<CoverageCell>,
+    /// By [`CaseRecord::id`]. Empty in the records of earlier releases.
+    #[serde(default)]
+    pub(super) figures: BTreeMap<String, CaseFigures>,
+    /// By [`CaseRecord::id`], with `--last-good`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) turns: BTreeMap<String, CaseTurns>,
+    /// The cases that ran on a machine on which the last good version was clearly slower than usual too.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) slowed_by_machine: BTreeSet<String>,
+    #[serde(default)]
+    pub(super) changes: Changes,
+    /// Whether later nights may use this night's commit with `--last-good`. `.ci/nightly` reads this field.
+    #[serde(default)]
+    pub(super) can_be_last_good: bool,
+    /// The case and the seed of the run whose report the night keeps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) sample_report: Option<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) entries: Vec<EntryReport>,
+    /// The outcomes of all runs. While the suite runs, this is a copy that the driver updates at each save.
+    #[serde(default)]
+    pub(super) campaign: Campaign,
+}
+
+/// A case that the system of `--adapter`, or this machine, cannot have.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Skipped {
+    /// [`CaseRecord::id`].
+    pub(super) case: String,
+    pub(super) reason: String,
+}
+
+impl std::fmt::Display for Skipped {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(formatter, "{}: {}", self.case, self.reason)
+    }
+}
+
+/// The record of a night, with the name of its folder.
+pub(super) struct NightRecord {
+    pub(super) name: String,
+    pub(super) record: Record,
+}
+
+impl Record {
+    /// Stores `campaign`, and copies its `evaluation` to the released fields of the record.
+    pub(super) fn set_campaign(&mut self, campaign: Campaign, evaluation: &Evaluation) {
+        self.entries = EntryReport::without_duplicates(&campaign.journal.entry_reports);
+        mark_accepted(&mut self.runs, &evaluation.suppressed);
+        self.campaign = campaign;
+    }
+
+    pub(super) fn evaluate(&self) -> Evaluation {
+        let mut evaluation = self.campaign.evaluate(&CampaignFacts {
+            is_finished: self.finished.is_some(),
+            shard_problems: self.merged.iter().flat_map(|merged| merged.problems.clone()).collect(),
+            comparisons: self.changes.items(self).chain(last_good::gaps(self)).collect(),
+            ineffective_faults: Vec::new(),
+            cases_not_run: self.not_run().iter().map(|it| it.id.clone()).collect(),
+        });
+        evaluation.items.sort_by_key(|item| (item.kind == ItemKind::Past, !item.fails()));
+        evaluation.notes.extend([
+            last_good::note(self),
+            Note::new("failover", "Failover", self.failover_lines()),
+            Note::new(
+                "uncertain",
+                "Changes that may have another cause",
+                self.changes.uncertain.clone(),
+            ),
+            Note::new(
+                "not run",
+                "Cases that did not run",
+                self.not_run().iter().map(|it| it.id.clone()).collect(),
+            ),
+            Note::new("skipped", "Skipped", self.skipped.iter().map(ToString::to_string).collect()),
+        ]);
+        evaluation
+    }
+
+    /// The result in a few words, with the number of cases that ran if the budget has left some out.
+    pub(super) fn headline(&self, evaluation: &Evaluation) -> String {
+        let have_runs_passed =
+            evaluation.failing_items().all(|it| matches!(it.kind, ItemKind::Regression(_)));
+        let mut parts = Vec::new();
+        if !have_runs_passed || !self.changes.fails() {
+            parts.push(evaluation.verdict_word().to_owned());
+        }
+        if !self.changes.regressions.is_empty() {
+            parts.push(words::counted(self.changes.regressions.len() as u64, "regression"));
+        }
+        if !self.changes.undecided.is_empty() {
+            parts.push(words::counted(self.changes.undecided.len() as u64, "undecided slowdown"));
+        }
+        if !self.not_run().is_empty() {
+            parts.push(self.cases_run());
+        }
+        parts.extend(self.lacks_baseline().then(|| "no baseline".to_owned()));
+        parts.join(", ")
+    }
+
+    /// Whether it has figures, and could compare none of them.
+    pub(super) fn lacks_baseline(&self) -> bool {
+        self.finished.is_some()
+            && !self.figures.is_empty()
+            && self.changes.compared == 0
+            && !self.changes.options.new_baseline
+    }
+
+    /// `summary.md` of the night in this folder.
+    pub(super) fn summary(&self, evaluation: &Evaluation, folder: &Path) -> JobSummary {
+        let title = format!("Suite {}: {}", self.suite, self.headline(evaluation));
+        let figures = words::counted(self.changes.compared as u64, "metric");
+        let Record { version, seed, .. } = self;
+        let totals = format!(
+            "{}. {figures} had a baseline. Breakwater {version}, suite seed {seed}.",
+            self.totals()
+        );
+        evaluation.markdown(&title, &totals, folder)
+    }
+
+    /// Such as `2 of 3 cases ran`.
+    pub(super) fn cases_run(&self) -> String {
+        let cases = words::counted(self.cases.len() as u64, "case");
+        format!("{} of {cases} ran", self.cases.len() - self.not_run().len())
+    }
+
+    /// Such as `3 runs: 1 valid, 2 invalid, 0 neither; 1 of 4 cases not run`.
+    pub(super) fn totals(&self) -> String {
+        let counts = self.counts().map(|count| count as u64);
+        let accepted = self.accepted();
+        let runs = words::counted(counts.iter().sum::<u64>() + accepted as u64, "run");
+        let [valid, invalid, other] = counts.map(words::count);
+        let mut text = format!("{runs}: {valid} valid, {invalid} invalid, {other} neither");
+        if accepted > 0 {
+            text += &format!(", {accepted} accepted");
+        }
+        if !self.skipped.is_empty() {
+            text += &format!("; {} skipped", words::counted(self.skipped.len() as u64, "case"));
+        }
+        match self.not_run().len() {
+            0 => text,
+            count => format!("{text}; {count} of {} cases not run", self.cases.len()),
+        }
+    }
+
+    /// The name of the night with its commits.
+    pub(super) fn label(&self, name: &str) -> String {
+        match &self.commit {
+            Some(commit) => format!("{name} (commit {commit}, Breakwater {})", self.version),
+            None => format!("{name} (Breakwater {})", self.version),
+        }
+    }
+
+    /// A line for each failover that a scenario has measured several times.
+    pub(super) fn failover_lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for case in self.cases.iter().filter(|case| case.has_option("scenario")) {
+            for (figure, series) in self.figures.get(&case.id).into_iter().flat_map(|it| &it.series)
+            {
+                let times = series.at_best();
+                if series.kind == Kind::Failover && times.len() >= SAMPLES_MIN {
+                    lines.push(format!(
+                        "{}: {figure}: median {} of {} faults, from {} to {}{}",
+                        case.id,
+                        series.median_text(),
+                        times.len(),
+                        words::duration(times[0]),
+                        if series.lower_bounds.is_empty() { "" } else { "at least " },
+                        words::duration(times[times.len() - 1]),
+                    ));
+                }
+            }
+        }
+        lines
+    }
+
+    fn not_accepted(&self) -> impl Iterator<Item = &RunRecord> {
+        self.runs.iter().filter(|run| run.accepted.is_none())
+    }
+
+    /// The number of runs with only accepted failures, without repetitions.
+    pub(super) fn accepted(&self) -> usize {
+        self.runs.iter().filter(|run| !run.repetition && run.accepted.is_some()).count()
+    }
+
+    /// The runs of each case that has any.
+    pub(super) fn by_case(&self) -> BTreeMap<&str, Vec<&RunRecord>> {
+        let mut cases: BTreeMap<&str, Vec<&RunRecord>> = BTreeMap::new();
+        self.runs.iter().for_each(|run| cases.entry(&run.case).or_default().push(run));
+        cases
+    }
+
+    pub(super) fn runs_of<'a>(&'a self, case: &'a str) -> impl Iterator<Item = &'a RunRecord> {
+        self.runs.iter().filter(move |run| run.case == case)
+    }
+
+    /// Cases without a run.
+    pub(super) fn not_run(&self) -> Vec<&CaseRecord> {
+        let made: BTreeSet<&str> = self.runs.iter().map(|run| run.case.as_str()).collect();
+        self.cases.iter().filter(|case| !made.contains(case.id.as_str())).collect()
+    }
+
+    /// Number of valid, invalid and other runs, without repetitions and accepted ones.
+    pub(super) fn counts(&self) -> [usize; 3] {
+        let mut counts = [0; 3];
+        for run in self.not_accepted().filter(|run| !run.repetition) {
+            counts[match run.exit() {
+                Exit::Valid => 0,
+                Exit::Invalid => 1,
+                _ => 2,
+            }] += 1;
+        }
+        counts
+    }
+}
+
+/// Shows in the record of each run which of its failures are among the accepted `occurrences`.
+pub(super) fn mark_accepted(runs: &mut [RunRecord], occurrences: &[Occurrence]) {
+    let mut labels: BTreeMap<(&Evidence, &Signature), String> = BTreeMap::new();
+    for occurrence in occurrences.iter().filter(|it| it.accepted.is_some()) {
+        let label = occurrence.accepted.iter().map(ToString::to_string).collect::<String>();
+        labels.extend(
+            occurrence.signatures().map(|it| ((&occurrence.run.evidence, it), label.clone())),
+        );
+    }
+    for run in runs {
+        // The first releases stored no evidence, and their runs keep what they were stored with.
+        let Some(evidence) = &run.evidence else { continue };
+        let label = |failure| labels.get(&(evidence, failure));
+        run.remaining =
+            evidence.failures.iter().filter(|it| label(it).is_none()).cloned().collect();
+        run.struck_by = Vec::from_iter(BTreeSet::from_iter(
+            evidence.failures.iter().filter_map(label).cloned(),
+        ));
+        run.violation = run.remaining.first().map(ToString::to_string);
+        run.accepted = run.struck_by.first().filter(|_| run.remaining.is_empty()).cloned();
+    }
+}
+
+#[cfg(test)]
+pub(super) mod fixtures {
+    use super::*;
+
+    pub(in crate::suites) fn case(workload: &str, faults: &str) -> CaseRecord {
+        CaseRecord::new(workload, faults, &[], Vec::new(), 1)
+    }
+
+    pub(in crate::suites) fn run(case: &CaseRecord, seed: u64, exit_code: i32) -> RunRecord {
+        RunRecord {
+            case: case.id.clone(),
+            seed,
+            repetition: false,
+            started: "2026-11-22T02:00:00Z".to_owned(),
+            seconds: 70.0,
+            exit_code,
+            folder: Some(format!("runs/{seed}")),
+            command: format!("harness --seed {seed}"),
+            portable_command: None,
+            summary: "every key has a legal order".to_owned(),
+            figures: None,
+            availability: Some(0.97),
+            p99: Some(40_000_000),
+            recovery: Some(300_000_000),
+            operations: 11_000,
+            faults_installed: 6,
+            coverage: Vec::new(),
+            violation: None,
+            accepted: None,
+            evidence: None,
+            remaining: Vec::new(),
+            struck_by: Vec::new(),
+        }
+    }
+
+    pub(in crate::suites) fn record(cases: Vec<CaseRecord>, runs: Vec<RunRecord>) -> Record {
+        let mut record = Record {
+            format: FORMAT,
+            suite: "nightly".to_owned(),
+            about: "What a night is for.".to_owned(),
+            started: "2026-11-22T02:00:00Z".to_owned(),
+            version: "0.0.0".to_owned(),
+            seed: 7,
+            finished: Some("2026-11-22T03:00:00Z".to_owned()),
+            cases,
+            runs,
+            ..Record::default()
+        };
+        record.campaign = crate::suites::released::campaign_of_runs(&record, Path::new("/nowhere"));
+        record
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use report::exit_code;
+
+    use super::fixtures::{case, record, run};
+    use super::*;
+
+    #[test]
+    fn the_worst_run_counts_and_invalid_wins() {
+        let kill = case("register", "kill");
+        let runs = [0, 255, 1, 2].map(|code| run(&kill, code as u64, code));
+        assert_eq!(
+            record(vec![kill.clone()], runs.to_vec()).evaluate().tally().exit_code(),
+            exit_code::INVALID
+        );
+        assert_eq!(
+            record(vec![kill.clone()], Vec::new()).evaluate().tally().exit_code(),
+            exit_code::UNKNOWN
+        );
+        let none = record(vec![kill], Vec::new());
+        assert_eq!(none.not_run().len(), 1);
+    }
+
+    #[test]
+    fn a_pass_needs_an_end_and_says_how_many_cases_ran() {
+        let cases = vec![case("register", "kill"), case("set", "kill")];
+        let mut night = record(cases.clone(), vec![run(&cases[0], 1, 0)]);
+        assert_eq!(night.evaluate().tally().exit_code(), 2);
+        night.campaign.request.untested.waived.insert("budget".to_owned());
+        assert_eq!(
+            (night.evaluate().tally().exit_code(), &*night.headline(&night.evaluate())),
+            (0, "valid, 1 of 2 cases ran")
+        );
+        let stopped = Record { finished: None, ..night };
+        assert_eq!(
+            (stopped.evaluate().tally().exit_code(), &*stopped.headline(&stopped.evaluate())),
+            (2, "not finished, 1 of 2 cases ran")
+        );
+    }
+
+    #[test]
+    fn a_stored_night_has_each_kind_of_violation_once_and_is_not_valid_while_incomplete() {
+        let kill = case("register", "kill");
+        let with = |seed, kind: &str| RunRecord {
+            violation: Some(kind.to_owned()),
+            ..run(&kill, seed, 1)
+        };
+        let mut night =
+            record(vec![kill.clone()], vec![with(1, "crash"), with(2, "set"), with(3, "crash")]);
+        assert_eq!(Vec::from_iter(night.evaluate().items.iter().map(|item| item.runs)), [2, 1]);
+        night.merged =
+            Some(Merged { problems: vec!["shard 2/2 is missing".to_owned()], ..Merged::default() });
+        assert_eq!(night.evaluate().tally().exit_code(), exit_code::INVALID);
+        night.campaign = record(vec![kill.clone()], vec![run(&kill, 1, 0)]).campaign;
+        assert_eq!(night.evaluate().tally().exit_code(), exit_code::UNKNOWN);
+    }
+
+    #[test]
+    fn repetitions_are_counted_with_their_first_run() {
+        let kill = case("register", "kill");
+        let first = run(&kill, 5, exit_code::INVALID);
+        let again = |code| RunRecord { repetition: true, ..run(&kill, 5, code) };
+        let other = RunRecord { repetition: true, ..run(&kill, 6, exit_code::INVALID) };
+        let record = record(vec![kill.clone()], vec![first.clone(), again(1), again(0), other]);
+        assert_eq!(record.evaluate().items.len(), 1);
+        assert_eq!(record.counts(), [0, 1, 0]);
+    }
+}

@@ -1,0 +1,601 @@
+//! Compares the figures of a night with those of earlier nights. Pure.
+//!
+//! A regression carries its baseline from night to night. So it stays until the figure is back or
+//! the user begins a new baseline, even after `prune` has removed the last good night.
+
+use std::collections::BTreeSet;
+
+use report::exit_code::Exit;
+use report::words;
+use serde::{Deserialize, Serialize};
+
+use super::record::{NightRecord, Record};
+use super::{last_good, trends};
+use crate::comparison::case_figures::CaseFigures;
+use crate::comparison::nights::decisive_figures;
+use crate::comparison::rule::Conditions;
+use crate::comparison::series::{Kind, NOT_SERVED, Series};
+use crate::comparison::turns::Pairs;
+use crate::evaluation::{FailureAge, Item, ItemKind, Novelty};
+
+/// Most nights in a baseline.
+const BASELINE_NIGHTS: usize = 7;
+/// Longest value of an option in a line, in characters.
+const VALUE_LENGTH_MAX: usize = 80;
+
+const NEEDS_TURNS: &str = "the machine or the seed may be the cause; hint: run the suite with --last-good \
+    and the earlier version to decide that, or pass --new-baseline to accept the slowdown";
+const NOISY_TURNS: &str = "the interleaved runs were too noisy to prove a regression; hint: \
+                           repeat the suite on a quieter machine or with a longer time-limit, or \
+                           pass --new-baseline to accept the slowdown";
+
+/// Options of `suite` and `merge`.
+#[derive(Debug, Clone, Copy, Default, clap::Args, Serialize, Deserialize)]
+pub struct RegressionArgs {
+    /// Exit with 1 if a metric is worse than in earlier runs of the suite, and with 2 for a clear
+    /// slowdown that the machine may have caused
+    #[arg(long)]
+    pub fail_on_regression: bool,
+    /// Accept this suite run's metrics as the baseline for later suite runs
+    #[arg(long)]
+    pub(crate) new_baseline: bool,
+}
+
+/// The result of comparing a night with earlier nights.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Changes {
+    #[serde(flatten)]
+    pub(super) options: RegressionArgs,
+    /// The number of figures that had a baseline.
+    pub(super) compared: usize,
+    pub(super) regressions: Vec<Change>,
+    /// The slowdowns that are too large to ignore, although the machine or the seed may have caused them.
+    #[serde(default)]
+    pub(super) undecided: Vec<Change>,
+    /// A line for each smaller change that the machine or the seed may have caused.
+    pub(super) uncertain: Vec<String>,
+    /// A line for each regression that has ended with this night.
+    pub(super) ended: Vec<String>,
+}
+
+/// A figure that is worse than its baseline.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Change {
+    pub(super) case: String,
+    pub(super) figure: String,
+    baseline: Series,
+    now: Series,
+    /// As in the [`Conditions`] of the first night with the change.
+    runs_with_other_seeds: Option<usize>,
+    /// The first night with the change, and its commit.
+    since: String,
+    /// The newest night of the baseline, and its commit.
+    last_good: String,
+    /// The inputs that differ between those two nights.
+    inputs: Vec<String>,
+    /// The same nights for the table; empty in the records of earlier releases.
+    #[serde(default)]
+    age: FailureAge,
+    /// Whether runs in turns with the last good version have shown it. Only they can end it.
+    #[serde(default)]
+    is_from_turns: bool,
+}
+
+impl Change {
+    fn ongoing(&self) -> Change {
+        Change { age: FailureAge { status: Novelty::Ongoing, ..self.age.clone() }, ..self.clone() }
+    }
+
+    /// The line about its end.
+    fn end(&self, now: &Series) -> String {
+        format!("{}: {} is {}", self.case, self.figure, now.median_text())
+    }
+
+    /// Such as `register kill: failover after kill went from 600 ms to 1.8 s (x 3.00)`.
+    pub(super) fn title(&self) -> String {
+        format!("{}: {}", self.case, self.amount())
+    }
+
+    pub(super) fn kind(&self) -> Kind {
+        self.now.kind
+    }
+
+    /// The factor by which the median has become worse.
+    pub(super) fn factor(&self) -> f64 {
+        self.now.median() as f64 / self.baseline.median().max(1) as f64
+    }
+
+    /// The title without the case.
+    pub(super) fn amount(&self) -> String {
+        let Change { figure, baseline, now, .. } = self;
+        let mut text =
+            format!("{figure} went from {} to {}", baseline.median_text(), now.median_text());
+        if now.kind != Kind::Unserved && baseline.median() > 0 && now.median() < NOT_SERVED {
+            text += &format!(
+                " (x {:.2})",
+                now.kind.value(now.median()) / now.kind.value(baseline.median())
+            );
+        }
+        text
+    }
+
+    pub(super) fn details(&self) -> String {
+        let source = match self.is_from_turns {
+            true => "Measured in the median pair of interleaved runs of the two versions; only a \
+                 suite run with --last-good or --new-baseline clears this regression"
+                .to_owned(),
+            false => {
+                format!("Medians of {} and {} samples", self.baseline.count(), self.now.count())
+            }
+        };
+        let mut text =
+            format!("Worse since {}; last good in {}. {source}.", self.since, self.last_good);
+        if !self.inputs.is_empty() {
+            text += &format!(" Also changed: {}.", self.inputs.join("; "));
+        }
+        text
+    }
+}
+
+impl Changes {
+    pub(super) fn fails(&self) -> bool {
+        self.options.fail_on_regression && !self.regressions.is_empty()
+    }
+
+    /// An item for each regression and each undecided slowdown, and for each regression that has ended.
+    pub(super) fn items(&self, record: &Record) -> impl Iterator<Item = Item> {
+        let item = move |change: &Change, kind: fn(String) -> ItemKind, exit| Item {
+            reasons: vec![change.details()],
+            age: Some(change.age.clone()),
+            runs: record.runs_of(&change.case).count() as u64,
+            cases: [change.case.clone()].into(),
+            page: Some(trends::link(&change.case)),
+            command: record
+                .runs_of(&change.case)
+                .next()
+                .map(|run| run.portable_command.as_ref().unwrap_or(&run.command).clone()),
+            ..Item::new(
+                kind(format!("{}: {}", change.case, change.figure)),
+                if self.options.fail_on_regression { exit } else { Exit::Valid },
+                change.title(),
+            )
+        };
+        let open =
+            self.regressions.iter().map(move |it| item(it, ItemKind::Regression, Exit::Invalid));
+        let undecided = self.undecided.iter().map(move |change| Item {
+            detail: Some(if change.is_from_turns { NOISY_TURNS } else { NEEDS_TURNS }.to_owned()),
+            ..item(change, ItemKind::UndecidedSlowdown, Exit::Unknown)
+        });
+        open.chain(undecided).chain(self.ended.iter().map(|line| Item {
+            age: Some(FailureAge { status: Novelty::Gone, ..FailureAge::default() }),
+            ..Item::new(ItemKind::Past, Exit::Valid, format!("Back at the baseline: {line}"))
+        }))
+    }
+
+    pub(super) fn regression(&self, case: &str, figure: &str) -> Option<&Change> {
+        self.regressions.iter().find(|change| change.case == case && change.figure == figure)
+    }
+
+    /// Compares the night `name` with the `earlier` nights, which are newest first.
+    pub(super) fn of(
+        name: &str,
+        record: &Record,
+        earlier: &[NightRecord],
+        options: RegressionArgs,
+    ) -> Changes {
+        let mut changes = Changes { options, ..Changes::default() };
+        if options.new_baseline {
+            return changes;
+        }
+        let figures = decisive_figures(&record.figures);
+        let not_run = CaseFigures::default();
+        for case in BTreeSet::from_iter(record.figures.keys().chain(record.turns.keys())) {
+            let tonight = record.figures.get(case).unwrap_or(&not_run);
+            let history = CaseHistory {
+                case,
+                tonight,
+                earlier: comparable(case, tonight, earlier),
+                record,
+                name,
+            };
+            let turns = record.turns.get(case).map(|it| it.figures.clone()).unwrap_or_default();
+            for figure in BTreeSet::from_iter(tonight.series.keys().chain(turns.0.keys())) {
+                let is_decided =
+                    turns.decide(figure, Conditions::between(tonight, tonight, figures)).is_some();
+                let was_from_turns = history.open(figure).is_some_and(|it| it.is_from_turns);
+                match turns.0.get(figure).filter(|it| {
+                    is_decided || it.stays_undecided() || was_from_turns && it.is_worse().is_some()
+                }) {
+                    Some(pairs) => changes.add_turns(&history, figure, pairs),
+                    None => changes.add(&history, figure, figures),
+                }
+            }
+        }
+        changes.regressions.sort_by_key(|change| change.now.kind);
+        changes
+    }
+
+    fn add_turns(&mut self, history: &CaseHistory<'_>, figure: &str, pairs: &Pairs) {
+        self.compared += 1;
+        let [baseline, now] = pairs.typical();
+        let open = history.open(figure);
+        // A night with an undecided slowdown was not good, so the slowdown keeps its first bad night.
+        let change = open
+            .or_else(|| history.undecided(figure))
+            .map_or_else(|| history.change(figure, &baseline, &now), Change::ongoing);
+        let change = Change { baseline, now, is_from_turns: true, ..change };
+        if pairs.stays_undecided() && open.is_none() {
+            self.undecided.push(change);
+        } else if pairs.is_worse() != Some(false) {
+            self.regressions.push(change);
+        } else {
+            self.ended.extend(open.map(|open| open.end(&change.now)));
+        }
+    }
+
+    fn add(&mut self, history: &CaseHistory<'_>, figure: &str, figures: usize) {
+        let CaseHistory { case, tonight, .. } = *history;
+        let Some((now, last)) = tonight.series.get(figure).zip(history.measured(figure).next())
+        else {
+            return;
+        };
+        self.compared += 1;
+        let against =
+            |earlier: &EarlierCase<'_>| Conditions::between(earlier.figures, tonight, figures);
+        if let Some(open) = history.open(figure) {
+            return self.follow(open, now, against(last));
+        }
+        let mut good = Vec::from_iter(
+            history
+                .measured(figure)
+                .filter(|it| it.night.record.changes.regression(case, figure).is_none()),
+        );
+        // An undecided slowdown keeps its baseline, or the slow night would make the next night green.
+        if let Some(open) = history.undecided(figure).filter(|it| !it.is_from_turns)
+            && now.is_clearly_worse_than(&open.baseline, against(last))
+        {
+            return self.add_clear_slowdown(history, Change { now: now.clone(), ..open.ongoing() });
+        }
+        if now.kind == Kind::Cpu && good.iter().any(|it| !against(it).has_other_processor) {
+            good.retain(|it| !against(it).has_other_processor);
+        }
+        good.truncate(BASELINE_NIGHTS);
+        let seeds =
+            BTreeSet::from_iter(good.iter().flat_map(|it| it.figures.seeds.iter().copied()));
+        let runs_with_other_seeds = tonight.runs_with_other_seeds(&seeds);
+        let conditions = Conditions { runs_with_other_seeds, ..against(good[0]) };
+        let nightly = Vec::from_iter(good.iter().map(|it| &it.figures.series[figure]));
+        let mut baseline = Series::new(now.kind, Vec::new());
+        for (position, series) in nightly.iter().enumerate() {
+            // Sealed nights with one seed repeat their samples, which are then no further evidence.
+            if !nightly[..position].contains(series) {
+                baseline.extend(series);
+            }
+        }
+        let change = Change { runs_with_other_seeds, ..history.change(figure, &baseline, now) };
+        if now.is_clearly_worse_than(&baseline, conditions) {
+            self.add_clear_slowdown(history, change);
+        } else if now.is_worse_than(&baseline, conditions) {
+            match conditions.other_cause(now.kind) {
+                Some(cause) => self.uncertain.push(format!("{}; {cause}", change.title())),
+                None => self.regressions.push(change),
+            }
+        }
+    }
+
+    fn add_clear_slowdown(&mut self, history: &CaseHistory<'_>, change: Change) {
+        if history.record.slowed_by_machine.contains(history.case) {
+            let cause = "the last good version was just as slow on this machine";
+            self.uncertain.push(format!("{}; {cause}", change.title()));
+        } else {
+            self.undecided.push(change);
+        }
+    }
+
+    /// Ends a regression of the last night, or carries it on.
+    fn follow(&mut self, open: &Change, now: &Series, conditions: Conditions) {
+        // A night with fewer runs must not end a regression by its wider margin.
+        let conditions =
+            Conditions { runs_with_other_seeds: open.runs_with_other_seeds, ..conditions };
+        if open.is_from_turns {
+            self.regressions.push(open.ongoing());
+        } else if now.is_back_at(&open.baseline, conditions) {
+            self.ended.push(open.end(now));
+        } else {
+            // Too few samples, or samples that were cut short early, say nothing new.
+            let is_news = now.is_measured() && now.median() > open.baseline.median();
+            self.regressions.push(Change {
+                now: if is_news { now } else { &open.now }.clone(),
+                ..open.ongoing()
+            });
+        }
+    }
+}
+
+struct CaseHistory<'a> {
+    case: &'a str,
+    tonight: &'a CaseFigures,
+    /// Newest first.
+    earlier: Vec<EarlierCase<'a>>,
+    /// This night, and the name of its folder.
+    record: &'a Record,
+    name: &'a str,
+}
+
+impl CaseHistory<'_> {
+    fn measured(&self, figure: &str) -> impl Iterator<Item = &EarlierCase<'_>> {
+        self.earlier.iter().filter(move |it| it.figures.series.contains_key(figure))
+    }
+
+    /// The regression that the figure had when it was last measured.
+    fn open(&self, figure: &str) -> Option<&Change> {
+        self.measured(figure).next()?.night.record.changes.regression(self.case, figure)
+    }
+
+    /// The undecided slowdown that the metric had when it was last measured.
+    fn undecided(&self, figure: &str) -> Option<&Change> {
+        let all = &self.measured(figure).next()?.night.record.changes.undecided;
+        all.iter().find(|it| it.case == self.case && it.figure == figure)
+    }
+
+    /// A change that begins with this night.
+    fn change(&self, figure: &str, baseline: &Series, now: &Series) -> Change {
+        let last = self.measured(figure).next();
+        Change {
+            case: self.case.to_owned(),
+            figure: figure.to_owned(),
+            baseline: baseline.clone(),
+            now: now.clone(),
+            runs_with_other_seeds: None,
+            since: self.record.label(self.name),
+            age: FailureAge {
+                status: Novelty::New,
+                last_good: last
+                    .map(|it| it.night.record.campaign.history.commit_or(&it.night.name)),
+                first_bad: Some(self.record.campaign.history.commit_or(self.name)),
+            },
+            last_good: last.map_or("the version of --last-good".to_owned(), |it| {
+                it.night.record.label(&it.night.name)
+            }),
+            // A case that the budget left out has only interleaved runs, whose inputs are not recorded.
+            inputs: last
+                .filter(|_| self.record.figures.contains_key(self.case))
+                .map(|it| changed_inputs(it.figures, self.tonight))
+                .unwrap_or_default(),
+            is_from_turns: false,
+        }
+    }
+}
+
+struct EarlierCase<'a> {
+    night: &'a NightRecord,
+    figures: &'a CaseFigures,
+}
+
+/// The finished nights since the baseline began that ran the case in the same world, without another planted
+/// bug, and without a failure in a fault-free case.
+fn comparable<'a>(
+    case: &str,
+    tonight: &CaseFigures,
+    earlier: &'a [NightRecord],
+) -> Vec<EarlierCase<'a>> {
+    let is_comparable = |figures: &&CaseFigures| {
+        let bug = figures.inputs.text("bug");
+        figures.inputs.is_sealed() == tonight.inputs.is_sealed()
+            && (bug == "none" || bug == tonight.inputs.text("bug"))
+    };
+    let mut cases = Vec::new();
+    let is_sound = |record: &Record| {
+        record.finished.is_some() && last_good::fault_free_cases(record).all(|it| it != Some(false))
+    };
+    for night in earlier.iter().filter(|night| is_sound(&night.record)) {
+        let figures = night.record.figures.get(case).filter(is_comparable);
+        cases.extend(figures.map(|figures| EarlierCase { night, figures }));
+        if night.record.changes.options.new_baseline {
+            break;
+        }
+    }
+    cases
+}
+
+fn changed_inputs(before: &CaseFigures, now: &CaseFigures) -> Vec<String> {
+    let short = |value: &str| words::shorten(value, VALUE_LENGTH_MAX);
+    // The labels of the nights have the version.
+    let changes =
+        before.inputs.changes_to(&now.inputs).into_iter().filter(|it| it.name != "version");
+    changes.map(|it| format!("{} from {} to {}", it.name, short(&it.a), short(&it.b))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::{RngExt, SeedableRng};
+    use rand_chacha::ChaCha8Rng;
+    use report::fixtures::MS;
+
+    use super::*;
+    use crate::suites::record::fixtures::{case, record, run};
+    use crate::suites::{index, junit};
+
+    const FAILING: RegressionArgs =
+        RegressionArgs { fail_on_regression: true, new_baseline: false };
+
+    fn figures(world: &str, kind: Kind, ms: u64) -> CaseFigures {
+        let mut figures = CaseFigures::default();
+        figures.inputs.add(&[("world".to_owned(), world.to_owned())].into());
+        let samples = (0..12).map(|sample| ms * MS + sample).collect();
+        figures.series.insert("time".to_owned(), Series::new(kind, samples));
+        figures
+    }
+
+    fn sealed(ms: u64) -> CaseFigures {
+        figures("sealed", Kind::Failover, ms)
+    }
+
+    /// Adds a night as the newest, through the form in which it is stored.
+    fn add(nights: &mut Vec<NightRecord>, figures: CaseFigures, options: RegressionArgs) -> Record {
+        let kill = case("register", "kill");
+        let mut night = record(vec![kill.clone()], vec![run(&kill, 1, 0)]);
+        let name = format!("night-{}", nights.len() + 1);
+        night.version = format!("commit-{}", nights.len() + 1);
+        night.figures.insert(kill.id, figures);
+        night.changes = Changes::of(&name, &night, nights, options);
+        let stored = serde_json::to_string(&night).unwrap();
+        nights.insert(0, NightRecord { name, record: serde_json::from_str(&stored).unwrap() });
+        night
+    }
+
+    #[test]
+    fn every_summary_says_what_became_worse_by_how_much_and_since_when() {
+        let mut nights = Vec::new();
+        add(&mut nights, sealed(600), FAILING);
+        let summary = |night: &Record| night.summary(&night.evaluate(), "".as_ref());
+        let calm = summary(&add(&mut nights, sealed(610), FAILING));
+        for word in ["slower", "worse", "regress", "longer"] {
+            assert!(!calm.text().to_lowercase().contains(word), "{}", calm.text());
+        }
+        let mut slow = add(&mut nights, sealed(900), FAILING);
+        for text in [
+            summary(&slow).text().to_owned(),
+            slow.evaluate().terminal("".as_ref()),
+            index::render(&slow, &[]),
+            junit::render(&slow).unwrap(),
+        ] {
+            assert!(text.contains("time went from 600 ms to 900 ms (x 1.50)"), "{text}");
+            assert!(
+                text.contains("since night-3 (Breakwater commit-3); last good in night-2"),
+                "{text}"
+            );
+        }
+        assert_eq!(slow.evaluate().tally().exit_code(), 1);
+        slow.changes.options.fail_on_regression = false;
+        assert_eq!(
+            (slow.evaluate().tally().exit_code(), &*slow.headline(&slow.evaluate())),
+            (0, "valid, 1 regression")
+        );
+        assert!(!junit::render(&slow).unwrap().contains("<failure"));
+    }
+
+    #[test]
+    fn a_regression_outlasts_its_baseline_until_the_figure_is_back() {
+        let mut nights = Vec::new();
+        add(&mut nights, sealed(600), FAILING);
+        for _ in 0..10 {
+            let night = add(&mut nights, sealed(900), FAILING);
+            assert!(night.changes.regressions[0].since.starts_with("night-2 "));
+            nights.truncate(3);
+        }
+        let fixed = add(&mut nights, sealed(620), FAILING).changes;
+        assert!(!fixed.fails() && fixed.ended.len() == 1);
+        assert!(add(&mut nights, sealed(900), FAILING).changes.fails());
+    }
+
+    #[test]
+    fn a_clear_slowdown_of_real_runs_gives_exit_code_2_until_it_is_decided() {
+        let mut nights = Vec::new();
+        let mut night = |ms, options| {
+            let night = add(&mut nights, figures("real", Kind::Latency, ms), options);
+            nights.truncate(1);
+            night.evaluate()
+        };
+        let codes = [10, 15, 45, 45, 45].map(|ms| night(ms, FAILING).tally().exit_code());
+        assert_eq!(codes, [0, 0, 2, 2, 2]);
+        let only_listed = night(45, RegressionArgs::default());
+        assert_eq!(only_listed.tally().exit_code(), 0);
+        assert!(only_listed.terminal("".as_ref()).contains("hint: run the suite with --last-good"));
+        night(45, RegressionArgs { new_baseline: true, ..FAILING });
+        assert_eq!(night(45, FAILING).tally().exit_code(), 0);
+    }
+
+    #[test]
+    fn interleaved_runs_keep_the_first_bad_night_of_an_undecided_slowdown() {
+        let mut nights = Vec::new();
+        let real = |ms| figures("real", Kind::Latency, ms);
+        let [_, _, mut night] = [10, 45, 45].map(|ms| add(&mut nights, real(ms), FAILING));
+        let turns = night.turns.entry(night.cases[0].id.clone()).or_default();
+        (0..20).for_each(|_| turns.figures.add(&real(10), &real(45)));
+        let changes = Changes::of("night-3", &night, &nights[1..], FAILING);
+        let details = changes.regressions[0].details();
+        assert!(details.contains("since night-2") && details.contains("in night-1"), "{details}");
+    }
+
+    #[test]
+    fn a_new_baseline_accepts_a_regression() {
+        let mut nights = Vec::new();
+        for ms in [600, 601, 602, 900] {
+            add(&mut nights, sealed(ms), FAILING);
+        }
+        let accepting = RegressionArgs { new_baseline: true, ..FAILING };
+        assert!(!add(&mut nights, sealed(900), accepting).changes.fails());
+        assert!(!add(&mut nights, sealed(910), FAILING).changes.fails());
+        assert!(add(&mut nights, sealed(1_300), FAILING).changes.fails());
+    }
+
+    #[test]
+    fn the_latency_of_one_run_with_another_seed_is_only_mentioned() {
+        let with_seeds = |seeds: &[u64]| {
+            let night = |ms, seeds: &[u64]| {
+                let mut figures = figures("sealed", Kind::Latency, ms);
+                figures.seeds.extend(seeds);
+                figures
+            };
+            let mut nights = Vec::new();
+            add(&mut nights, night(3, &[1, 2]), FAILING);
+            add(&mut nights, night(7, seeds), FAILING).changes
+        };
+        let single = with_seeds(&[3]);
+        assert!(!single.fails() && single.uncertain.len() == 1);
+        assert!(with_seeds(&[3, 4]).fails());
+    }
+
+    #[test]
+    fn a_real_case_fails_by_its_failover_and_only_mentions_its_latency() {
+        let after = |world, kind| {
+            let mut nights = Vec::new();
+            add(&mut nights, figures(world, kind, 600), FAILING);
+            add(&mut nights, figures("real", kind, 1_200), FAILING).changes
+        };
+        assert!(after("real", Kind::Failover).fails());
+        let latency = after("real", Kind::Latency);
+        assert!(!latency.fails() && latency.uncertain.len() == 1);
+        assert_eq!(after("sealed", Kind::Failover).compared, 0);
+    }
+
+    #[test]
+    fn nights_of_180_cases_with_random_faults_rarely_have_a_false_regression() {
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+        let mut nights = Vec::new();
+        for number in 0..50 {
+            let mut night = record(Vec::new(), Vec::new());
+            for case in 0..180 {
+                // A fault interrupts nothing, causes an election, or takes the quorum.
+                let time =
+                    |_| [20, 600, 3_000][rng.random_range(0..3)] * rng.random_range(MS..2 * MS);
+                let series = Series::new(Kind::Failover, (0..3 + case % 10).map(time).collect());
+                let mut figures = sealed(0);
+                figures.series.insert("time".to_owned(), series);
+                figures.plans.insert(number);
+                night.figures.insert(case.to_string(), figures);
+            }
+            night.changes = Changes::of(&number.to_string(), &night, &nights, FAILING);
+            nights.insert(0, NightRecord { name: number.to_string(), record: night });
+        }
+        // A regression is repeated until its figure is back, so the nights of its start count.
+        let regressions = nights.iter().flat_map(|night| &night.record.changes.regressions);
+        let starts = std::collections::BTreeSet::from_iter(regressions.map(|change| &change.since));
+        assert!(starts.len() <= 1, "{starts:?}");
+    }
+
+    #[test]
+    fn cpu_time_is_compared_on_one_model_of_processor() {
+        let on = |processor: &str, ms| {
+            let mut night =
+                CaseFigures { inputs: Default::default(), ..figures("real", Kind::Cpu, ms) };
+            night.inputs.add(&[("processor".to_owned(), processor.to_owned())].into());
+            night
+        };
+        let mut nights = Vec::new();
+        assert!(add(&mut nights, on("fast", 1), FAILING).lacks_baseline());
+        assert!(!add(&mut nights, on("slow", 4), FAILING).changes.fails());
+        assert!(add(&mut nights, on("fast", 4), FAILING).changes.fails());
+    }
+}

@@ -1,0 +1,153 @@
+//! Chooses the seeds of a suite's runs. Pure.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use report::exit_code::Exit;
+use systems::seed::stream;
+
+use super::definition::Case;
+use super::record::NightRecord;
+use crate::executor::jobs::Job;
+use crate::executor::run_record::RunRecord;
+use crate::executor::seeds::{SEED_LIMIT, conclusive_seed};
+
+/// Most characters of a case in the name of a folder, which has at most 255 with the seed and a suffix.
+const NAME_MAX: usize = 200;
+/// Seeds are chosen by the fault plan of a run of at most this length, which has room for every fault.
+const PLANNED_MAX: Duration = Duration::from_secs(600);
+
+fn job(case: &Case, seed: u64) -> Job {
+    let id = &case.record.id;
+    let mut name = id.replace(|sign: char| !sign.is_ascii_alphanumeric() && sign != '-', "_");
+    if name.len() > NAME_MAX {
+        name = format!("{}-{:x}", &name[..NAME_MAX / 2], stream(0, id));
+    }
+    let mut job = Job::new(id, case.spec.clone(), seed, format!("{name}-{seed}"));
+    // Other runs would lower its throughput, and it would starve them.
+    job.is_alone = !case.spec.is_sealed() && case.spec.rate == 0.0;
+    if case.record.has_option("seed") {
+        job.spec.seed = case.spec.seed;
+    }
+    job
+}
+
+/// The run that both versions of the system make in this pair of turns.
+pub(super) fn turn(case: &Case, seed: u64, pair: usize) -> Job {
+    job(case, stream(seed, &format!("turn {pair}")) % SEED_LIMIT)
+}
+
+/// For each case that showed a defect the last time, a run with the same seed.
+pub(super) fn failed_seeds(cases: &[Case], earlier: &[NightRecord]) -> Vec<Job> {
+    let nights = Vec::from_iter(earlier.iter().map(|night| night.record.by_case()));
+    let retry = |case: &Case| {
+        let last = nights.iter().find_map(|night| night.get(case.record.id.as_str()))?;
+        let failed =
+            last.iter().find(|run| matches!(run.exit(), Exit::Invalid | Exit::NotRecovered));
+        Some(job(case, failed?.seed))
+    };
+    cases.iter().filter_map(retry).collect()
+}
+
+/// The seeds of each round, derived from the seed of the suite.
+pub(super) struct Rounds {
+    cases: Vec<Case>,
+    seed: u64,
+    next: u64,
+    /// The cases and seeds of the first `known_runs` runs of the suite.
+    finished: BTreeSet<(String, u64)>,
+    known_runs: usize,
+}
+
+impl Rounds {
+    pub(super) fn new(cases: Vec<Case>, seed: u64) -> Rounds {
+        Rounds { cases, seed, next: 0, finished: BTreeSet::new(), known_runs: 0 }
+    }
+
+    /// Removes the jobs that are among `runs`, which are all runs of the suite so far. They ran before the
+    /// suite was interrupted, and a second run would overwrite the folder.
+    pub(super) fn without_finished(&mut self, mut jobs: Vec<Job>, runs: &[RunRecord]) -> Vec<Job> {
+        let new = &runs[std::mem::replace(&mut self.known_runs, runs.len())..];
+        self.finished.extend(new.iter().map(|run| (run.case.clone(), run.seed)));
+        jobs.retain(|job| !self.finished.contains(&(job.name.clone(), job.seed)));
+        jobs
+    }
+
+    /// The runs of all cases, or of `only` this case.
+    pub(super) fn next_round(&mut self, only: Option<&str>) -> Vec<Job> {
+        let round = self.next;
+        self.next += 1;
+        let mut jobs = Vec::new();
+        for case in self.cases.iter().filter(|case| only.is_none_or(|only| case.record.id == only))
+        {
+            let planned = case.spec.clone().duration(case.spec.time_limit.min(PLANNED_MAX));
+            for number in 0..u64::from(case.record.seeds) {
+                let which = round * u64::from(case.record.seeds) + number;
+                let seed = stream(self.seed, &format!("{} {which}", case.record.id)) % SEED_LIMIT;
+                jobs.push(job(case, conclusive_seed(&planned, seed)));
+            }
+        }
+        jobs
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::record::CaseRecord;
+    use super::super::record::fixtures::case;
+    use super::*;
+
+    #[test]
+    fn every_fault_of_a_built_in_suite_acts_alone_once() {
+        use crate::executor::seeds::acts_alone;
+        use crate::run::prepare::resolved::ResolvedRun;
+
+        let is_conclusive = |job: &Job, seed| {
+            let run = ResolvedRun::resolve(job.spec.clone().seed(seed)).unwrap();
+            // Steps overlap where their author wants that.
+            !job.spec.steps.is_empty()
+                || run.all_faults
+                || run.faults.iter().all(|kind| acts_alone(kind.name, &run.plan))
+        };
+        for name in ["smoke", "nightly"] {
+            let mut rounds = Rounds::new(super::super::definition::load(name).unwrap().cases, 7);
+            let jobs: Vec<Job> = (0..5).flat_map(|_| rounds.next_round(None)).collect();
+            for job in &jobs {
+                assert!(is_conclusive(job, job.seed), "{}", job.slot);
+            }
+            assert!(
+                (0..).zip(&jobs).any(|(seed, job)| !is_conclusive(job, seed)),
+                "not every seed would do"
+            );
+        }
+    }
+
+    #[test]
+    fn cases_with_long_names_get_distinct_folders() {
+        let folder = tempfile::tempdir().unwrap();
+        for end in ["a", "b"] {
+            let mut case = Case::new(case("register", "kill")).unwrap();
+            case.record.id = "--step=kill ".repeat(40) + end;
+            std::fs::create_dir(folder.path().join(job(&case, 1).slot)).unwrap();
+        }
+    }
+
+    #[test]
+    fn rounds_have_seeds_of_their_own_and_repeat() {
+        let cases =
+            [CaseRecord { seeds: 2, ..case("register", "kill,pause") }, case("set", "kill")]
+                .map(|record| Case::new(record).unwrap())
+                .to_vec();
+        let rounds = || Rounds::new(cases.clone(), 7);
+        let mut first = rounds();
+        let jobs: Vec<Job> = (0..3).flat_map(|_| first.next_round(None)).collect();
+        let mut slots: Vec<String> = jobs.iter().map(|job| job.slot.clone()).collect();
+        assert!(slots[0].starts_with("register_kill_pause-"), "{}", slots[0]);
+        let again: Vec<String> =
+            rounds().next_round(None).into_iter().map(|job| job.slot).collect();
+        assert_eq!(slots[..3], again);
+        slots.sort();
+        slots.dedup();
+        assert_eq!(slots.len(), 9);
+    }
+}

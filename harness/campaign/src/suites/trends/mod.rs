@@ -1,0 +1,157 @@
+//! `trends.html`: the figures of each case from night to night, and its latency histogram. Pure.
+
+mod charts;
+
+use std::collections::BTreeSet;
+
+use maud::{Markup, html};
+use report::figures::Phase;
+use report::words;
+use systems::seed::stream;
+
+use self::charts::Point;
+use super::record::Record;
+use crate::comparison::case_figures::CaseFigures;
+use crate::comparison::series::Kind;
+use crate::render::page::page;
+
+/// Its name in the folder of a suite.
+pub const FILE: &str = "trends.html";
+/// Most nights in a chart.
+const NIGHTS_MAX: usize = 30;
+/// Most trend charts of a case. A case with all faults has more than a hundred figures.
+const CHARTS_MAX: usize = 26;
+/// So many cases are unfolded.
+const OPEN_CASES: usize = 3;
+
+/// A night with the name of its folder.
+#[derive(Clone, Copy)]
+pub(super) struct Named<'a> {
+    pub(super) name: &'a str,
+    pub(super) record: &'a Record,
+}
+
+fn anchor(case: &str) -> String {
+    format!("case-{:x}", stream(0, case))
+}
+
+/// The link to a case from the page of a night.
+pub(super) fn link(case: &str) -> String {
+    format!("../{FILE}#{}", anchor(case))
+}
+
+/// Renders the page. `nights` are newest first.
+pub(super) fn render<'a>(suite: &str, nights: impl Iterator<Item = Named<'a>>) -> String {
+    let nights = Vec::from_iter(nights.filter(|it| !it.record.figures.is_empty()).take(NIGHTS_MAX));
+    let names = BTreeSet::from_iter(nights.iter().flat_map(|it| it.record.figures.keys()));
+    let mut cases = Vec::from_iter(names.into_iter().filter_map(|name| Case::new(name, &nights)));
+    cases.sort_by_key(|case| (!case.has_regression(), !case.figures.inputs.is_sealed()));
+    let title = format!("Trends of suite {suite}");
+    let body = html! {
+        header.hero {
+            p.run { a href="index.html" { "All suite runs" } }
+            h1 { (title) }
+            p.summary {
+                (words::counted(cases.len() as u64, "case")) " in " (words::counted(nights.len() as u64, "suite run")) ". "
+                "A dot is the median of the samples of one suite run, its bar covers their middle \
+                 half, and ✕ marks a regression."
+            }
+        }
+        section.trends {
+            @if cases.is_empty() { p { "No suite run has metrics yet. Earlier releases did not keep them." } }
+            @for (position, case) in cases.iter().enumerate() { (case.render(position < OPEN_CASES)) }
+        }
+    };
+    page(&title, body, "Breakwater")
+}
+
+struct Case<'a> {
+    name: &'a str,
+    /// Newest first, from the newest night that has the case.
+    nights: &'a [Named<'a>],
+    /// The figures of that night.
+    figures: &'a CaseFigures,
+}
+
+impl<'a> Case<'a> {
+    fn new(name: &'a str, nights: &'a [Named<'a>]) -> Option<Case<'a>> {
+        let newest = nights.iter().position(|it| it.record.figures.contains_key(name))?;
+        Some(Case {
+            name,
+            nights: &nights[newest..],
+            figures: &nights[newest].record.figures[name],
+        })
+    }
+
+    fn is_regression(&self, night: &Named<'_>, figure: &str) -> bool {
+        night.record.changes.regression(self.name, figure).is_some()
+    }
+
+    fn has_regression(&self) -> bool {
+        self.figures.series.keys().any(|figure| self.is_regression(&self.nights[0], figure))
+    }
+
+    fn render(&self, is_open: bool) -> Markup {
+        let mut shown = Vec::from_iter(&self.figures.series);
+        let is_fine = |figure: &str| !self.is_regression(&self.nights[0], figure);
+        shown.sort_by_key(|(figure, series)| {
+            (
+                is_fine(figure),
+                !figure.starts_with("quiet") && !series.kind.is_of_whole_run(),
+                series.kind,
+            )
+        });
+        let left_out = shown.split_off(CHARTS_MAX.min(shown.len())).len();
+        shown.sort_by_key(|(figure, series)| (is_fine(figure), series.kind));
+        html! {
+            details open[is_open] {
+                summary {
+                    (self.name) " " span.muted { (self.figures.inputs.text("world")) }
+                    @if self.has_regression() { " " span.invalid.cell-verdict { "✕ regression" } }
+                }
+                div.trend-charts id=(anchor(self.name)) {
+                    (self.histogram())
+                    @for (figure, series) in shown {
+                        figure {
+                            figcaption { (figure) ": " b { (series.median_text()) } }
+                            (self.trend(figure, series.kind))
+                        }
+                    }
+                }
+                @if left_out > 0 {
+                    p.note { "record.json has " (words::counted(left_out as u64, "further metric")) "." }
+                }
+            }
+        }
+    }
+
+    fn trend(&self, figure: &str, kind: Kind) -> Markup {
+        let points = self.nights.iter().rev().map(|night| Point {
+            night: night.name,
+            series: night.record.figures.get(self.name).and_then(|case| case.series.get(figure)),
+            is_regression: self.is_regression(night, figure),
+        });
+        charts::trend(figure, kind, &Vec::from_iter(points))
+    }
+
+    /// The newest night against the last night before it without a regression of this case.
+    fn histogram(&self) -> Markup {
+        let whole_run = Phase::All.to_string();
+        let Some(now) = self.figures.histograms.get(&whole_run) else { return html! {} };
+        let is_good = |night: &&Named<'_>| {
+            night.record.changes.regressions.iter().all(|it| it.case != self.name)
+        };
+        let before = self.nights[1..].iter().filter(is_good).find_map(|night| {
+            Some((night.name, night.record.figures.get(self.name)?.histograms.get(&whole_run)?))
+        });
+        html! {
+            figure {
+                figcaption {
+                    "latency histogram"
+                    @if let Some((name, _)) = before { "; dashed: " (name) }
+                }
+                (charts::histogram(now, before.map(|(_, distribution)| distribution)))
+            }
+        }
+    }
+}

@@ -1,0 +1,301 @@
+//! The subcommand `accept`.
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::bail;
+use clap::Args;
+use platform::output;
+use report::checklist;
+use report::exit_code::Tally;
+
+use crate::acceptance::{Accepted, AcceptedFile, Entry, LeftOut};
+use crate::executor::child_runs::ChildRuns;
+use crate::executor::file_tree::remove_folder;
+use crate::executor::jobs::ends_by;
+use crate::executor::pool::{Pool, Request};
+use crate::explain::isolate::{ExperimentSpace, Isolation};
+use crate::explain::kept_test::{self, KeptTest};
+use crate::explain::oracle::Oracle;
+use crate::explain::rerun;
+use crate::explain::seeds::{SeedSweep, is_measured};
+use crate::failure::{CRASH, Evidence, FaultEffects, FaultsAndSettings, RunConditions, Signature};
+use crate::grouping::{self, FailureGroup};
+use runner::run::detection::evidence;
+use runner::run::prepare::subject::Subject;
+use crate::usage::{BadUsage, duration};
+
+const OF_EARLIER_RUNS: [&str; 2] = [checklist::CONTROL, checklist::RATE_PROBE];
+
+/// Options of `accept`.
+#[derive(Debug, Args)]
+pub struct AcceptArgs {
+    /// A finding of `hunt`, such as results/hunt/DATE/findings/1.toml, the folder of a failed run, or the
+    /// link of an entry to rewrite
+    finding: PathBuf,
+
+    /// Link to your issue about the defect; an entry with this link and the same failure is widened
+    #[arg(long, value_name = "LINK")]
+    issue: Option<String>,
+
+    /// Leave the trigger of the defect out of searches: operation:NAME, workload:NAME, fault:NAME or
+    /// setting:NAME=VALUE; may be repeated
+    #[arg(long, value_name = "TRIGGER")]
+    leave_out: Vec<LeftOut>,
+
+    /// Time limit for the runs that isolate its trigger, if that is not known yet
+    #[arg(long, default_value = "1m", value_parser = duration, value_name = "TIME")]
+    budget: Duration,
+
+    #[command(flatten)]
+    file: AcceptedFile,
+}
+
+/// Makes the runs of one command.
+struct Lab<'a> {
+    runs: &'a ChildRuns,
+    /// The folder for the runs, which is removed afterwards.
+    folder: PathBuf,
+    deadline: Instant,
+    leave_out: &'a [LeftOut],
+}
+
+/// Must be called while the process has one thread.
+pub fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
+    let file = args.file.or_beside(kept_test::description_of(&args.finding).as_deref());
+    let accepted = if file.path().exists() { file.read()? } else { Accepted::default() };
+    let path = file.path().display();
+    let given = KeptTest::find(&args.finding, &accepted, &file)?;
+    let replaced = given.entry.map(|position| &accepted.entries[position]);
+    let issue = args
+        .issue
+        .as_deref()
+        .or(replaced.map(|entry| entry.issue.as_str()))
+        .unwrap_or_default()
+        .trim();
+    if issue.is_empty() {
+        bail!(BadUsage(
+            "--issue is empty or missing\nhint: give the link to your issue about the defect"
+                .to_owned()
+        ));
+    }
+    if given.finding.failures.is_empty() {
+        let hint = "a file that `hunt` or `shrink` wrote, or the folder of a failed run";
+        bail!(BadUsage(format!("{} names no finding\nhint: {hint}", args.finding.display())));
+    }
+    if let Some(check) =
+        given.finding.failures.iter().find(|it| OF_EARLIER_RUNS.contains(&&*it.check))
+    {
+        bail!(BadUsage(format!(
+            "the check `{}` only reports the failure of an earlier run\n\
+             hint: accept the folder of that run, which the check's summary names",
+            check.check
+        )));
+    }
+    if let Some(earlier) =
+        covering(&given, &accepted).filter(|_| replaced.is_none() && args.leave_out.is_empty())
+    {
+        output::result(&format!(
+            "{path} already accepts this finding: {}\n",
+            output::one_line(&earlier.issue)
+        ));
+        return Ok(Tally::done());
+    }
+    let runs = ChildRuns::prepare()?;
+    // It is removed afterwards, so its name must be one that nobody else has chosen.
+    let name = format!("accept-{:016x}", rand::random::<u64>());
+    let folder = given.origin.canonicalize()?.with_file_name(name);
+    let lab = Lab {
+        runs: &runs,
+        folder,
+        deadline: Instant::now() + args.budget,
+        leave_out: &args.leave_out,
+    };
+    let examined = lab.examine(given, &accepted).and_then(|mut test| {
+        test.iter_mut().try_for_each(|test| lab.add_consequences(test))?;
+        Ok(test)
+    });
+    remove_folder(&lab.folder)?;
+    let Some(KeptTest { mut scenario, finding, .. }) = examined?.filter(|_| !runs.is_stopped())
+    else {
+        output::note(
+            "nothing is accepted: the command was stopped, or the scenario did not fail again",
+        );
+        return Ok(Tally::planned(1));
+    };
+    kept_test::make_relative(&mut scenario, &std::env::current_dir()?);
+    scenario.about.clear();
+    let needs = finding.needs.clone();
+    let mut entry = Entry::new(issue.to_owned(), finding, scenario);
+    entry.leave_out = replaced
+        .filter(|_| args.leave_out.is_empty())
+        .map_or(&args.leave_out, |old| &old.leave_out)
+        .clone();
+    entry.check_silent_crash().map_err(BadUsage)?;
+    needs.iter().try_for_each(|needs| entry.check_width(needs)).map_err(BadUsage)?;
+    let entry = file.add(entry, replaced.map(|old| old.issue.as_str()))?;
+    let mut text = lines(&entry, needs.map(|needs| needs.to_string()));
+    if args.finding.is_dir() {
+        let remaining = file.read()?.remaining(&evidence::of_run(&args.finding)?);
+        text.extend(remaining.iter().map(|failure| format!("still fails {failure}\n")));
+    }
+    output::result(&format!("{text}file        {path}; commit it\n"));
+    Ok(Tally::done())
+}
+
+/// An entry that suppresses the failures of this finding already.
+fn covering<'a>(given: &KeptTest, accepted: &'a Accepted) -> Option<&'a Entry> {
+    let finding = &given.finding;
+    let run = evidence::of_run(&given.origin).ok().or_else(|| {
+        let conditions = RunConditions {
+            system: finding.system.clone(),
+            had: finding.had.clone()?,
+            ..RunConditions::default()
+        };
+        Some(Evidence {
+            conditions,
+            failures: [&finding.failures[..], &finding.consequences].concat(),
+            ..Evidence::default()
+        })
+    })?;
+    accepted.entry_for(run.failures.first()?, &run).filter(|_| accepted.remaining(&run).is_empty())
+}
+
+fn lines(entry: &Entry, needs: Option<String>) -> String {
+    let mut text = format!("accepted    {}\n", entry.label());
+    text += &format!("needs       {}\n", needs.as_deref().unwrap_or("not isolated"));
+    text.extend(entry.failures.iter().map(|failure| format!("matches     {failure}\n")));
+    text.extend(entry.consequences.iter().map(|failure| format!("and also    {failure}\n")));
+    text += &format!("in runs     that had {}\n", entry.needs())
+        .replace("that had no fault", "with any faults");
+    for faults in entry.or_faults.iter().cloned() {
+        text +=
+            &format!("or in runs  that had {}\n", FaultsAndSettings { faults, ..entry.needs() });
+    }
+    text.extend(
+        entry
+            .too_wide_warning()
+            .map(|sentence| format!("warning     {}\n", output::one_line(&sentence))),
+    );
+    text.extend(
+        entry.not_tested().map(|sentence| format!("searches    {}\n", output::one_line(&sentence))),
+    );
+    text
+}
+
+impl Lab<'_> {
+    /// The finding with its needs, if experiments can isolate them. None if too little is known of it.
+    fn examine(&self, given: KeptTest, accepted: &Accepted) -> anyhow::Result<Option<KeptTest>> {
+        if given.origin.is_dir() {
+            let group = grouping::first_group(&given.origin, accepted)?;
+            return group.map(|group| self.isolate(&given.origin, &group, accepted)).transpose();
+        }
+        // Only the files of this release have `had`, and exact failures.
+        let is_exact = given.finding.had.is_some() && given.entry.is_none();
+        let cannot_be_varied = !given.finding.failures.iter().all(Signature::allows_experiments);
+        if is_exact
+            && (cannot_be_varied || given.finding.needs.is_some() && self.leave_out.is_empty())
+        {
+            return Ok(Some(given));
+        }
+        output::note("running the scenario until it fails");
+        let oracle = Oracle::new(given.finding.failures.clone(), FaultEffects::Required);
+        let seeds = SeedSweep {
+            spec: given.spec(None)?,
+            oracle: &oracle,
+            folder: &self.folder,
+            jobs: 1,
+            deadline: self.deadline,
+        };
+        let Some(run) =
+            seeds.repeat(self.runs, |rate| rate.failed > 0 || is_measured(rate))?.failed_run
+        else {
+            return Ok(is_exact.then_some(given));
+        };
+        // Failures that the finding does not name belong to other defects.
+        let mut failures = runner::run::detection::read(&run);
+        let named = Oracle::new(
+            [&given.finding.failures[..], &given.finding.consequences].concat(),
+            FaultEffects::Required,
+        );
+        failures.retain(|failure| named.is_same(&failure.signature));
+        let group = grouping::group_failures(failures)
+            .into_iter()
+            .find(|group| group.signatures().iter().any(|seen| oracle.is_same(seen)));
+        let Some(mut tested) =
+            group.map(|group| self.isolate(&run, &group, accepted)).transpose()?
+        else {
+            return Ok(None);
+        };
+        if is_exact {
+            tested.finding.failures = given.finding.failures;
+            tested.finding.consequences = given.finding.consequences;
+        }
+        Ok(Some(tested))
+    }
+
+    /// A search ends a run at its crash. Once the crash is accepted, runs go on, so this makes such a run and
+    /// lists the failed recovery that follows from the crash.
+    fn add_consequences(&self, test: &mut KeptTest) -> anyhow::Result<()> {
+        let finding = &test.finding;
+        if finding.failures.iter().any(|it| it.check != CRASH) || !finding.consequences.is_empty() {
+            return Ok(());
+        }
+        let spec = test.spec(None)?.stop_at_crash(false);
+        let request = Request::with_scenario(&spec, String::new(), &self.folder.join("whole"))?;
+        let run = Pool::new(self.runs, 1).one((), request)?.and_then(|run| run.folder);
+        let finding = &mut test.finding;
+        for failure in run.iter().flat_map(|run| runner::run::detection::read(run)) {
+            let is_own = |cause: &Signature| finding.failures.iter().any(|it| it.names(cause));
+            if failure.signature.check != CRASH && failure.caused_by.iter().any(is_own) {
+                finding.consequences.push(failure.signature);
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes the experiments on a failed run, and returns the smallest run that has failed.
+    fn isolate(
+        &self,
+        run: &Path,
+        group: &FailureGroup,
+        accepted: &Accepted,
+    ) -> anyhow::Result<KeptTest> {
+        let evidence = evidence::of_run(run)?;
+        let is_new = accepted.entry_for(&group.lead.signature, &evidence).is_none();
+        let others = if is_new { accepted } else { &Accepted::default() };
+        let conditions = evidence.conditions;
+        if let Some(absent) = self.leave_out.iter().find(|part| !part.is_in(&conditions)) {
+            bail!(BadUsage(format!("--leave-out: the failed run did not have {}", absent.words())));
+        }
+        let spec = rerun::unchanged(run)?;
+        let subject = Subject::resolve(&spec.system, spec.adapter.as_deref(), run)?;
+        let mut specimen =
+            Isolation::new(run, &group.lead, &ExperimentSpace::new(&subject.description))?;
+        output::note("repeating the run without each of its faults, and with other settings");
+
+        for number in (1_u32..).take_while(|_| group.lead.signature.allows_experiments()) {
+            let Err(wanted) = specimen.trigger() else { break };
+            let spec = specimen.spec(&wanted);
+            if !ends_by(&spec, spec.is_sealed(), self.deadline) {
+                break;
+            }
+            let request = Request::with_scenario(
+                &spec,
+                String::new(),
+                &self.folder.join(format!("experiment-{number}")),
+            )?;
+            let Some(made) = Pool::new(self.runs, 1).one((), request)? else { break };
+            if !specimen.record(wanted, &made.evidence(), made.folder.as_deref(), others) {
+                made.remove();
+            }
+        }
+        let mut tested =
+            KeptTest::of_run(specimen.smallest_run().unwrap_or(run), &group.signatures())?;
+        if let Ok(Some(trigger)) = specimen.trigger() {
+            tested.finding.needs = Some(trigger.needs);
+            tested.finding.fixed_settings = trigger.untested;
+        }
+        Ok(tested)
+    }
+}

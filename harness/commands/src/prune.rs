@@ -1,0 +1,44 @@
+//! The subcommand `prune`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use platform::output;
+use report::exit_code::Tally;
+use report::words;
+
+use crate::executor::archive::{Pruned, Retention};
+use crate::executor::file_tree::{groups, no_results};
+use crate::executor::folder::CampaignFolders;
+use crate::{search, suites};
+
+/// Options of `prune`.
+#[derive(Debug, Args)]
+pub struct PruneArgs {
+    /// Folder with the results
+    #[arg(default_value = "results")]
+    results: PathBuf,
+    #[command(flatten)]
+    retention: Retention,
+}
+
+/// Removes old results, and prints a line for each suite and for the searches.
+pub fn run(args: &PruneArgs) -> anyhow::Result<Tally> {
+    let mut has_results = false;
+    for group in groups(&args.results)? {
+        let folder = CampaignFolders::new(&args.results, &group)?;
+        for prune in [suites::archive::prune, search::archive::prune] {
+            let Pruned { kept, nights, runs } = prune(&folder, &args.retention)?;
+            if kept > 0 {
+                has_results = true;
+                output::result(&format!(
+                    "{group}: kept {}; removed {nights} older, and the files of {}\n",
+                    words::counted(kept as u64, "result"),
+                    words::counted(runs, "valid run"),
+                ));
+            }
+        }
+    }
+    anyhow::ensure!(has_results, no_results(&args.results));
+    Ok(Tally::done())
+}

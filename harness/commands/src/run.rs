@@ -1,0 +1,33 @@
+//! The subcommand `run`.
+
+use platform::output;
+use report::exit_code::Tally;
+
+use crate::executor::{earlier_runs, series};
+use runner::run::prepare::fit::{note_omitted_faults, omitted_faults};
+use runner::run::prepare::resolved::ResolvedRun;
+use runner::run::prepare::warnings::{options_without_effect, unread_replicas, warning};
+use runner::run::process::start;
+use runner::run::{RunSpec, sealed_world};
+
+/// Makes one run, or several. Must be called while the process has one thread.
+pub fn run(spec: RunSpec) -> anyhow::Result<Tally> {
+    let mut run = ResolvedRun::resolve_own(spec)?;
+    if run.spec.is_sealed() && run.spec.runs == 1 && sealed_world::is_inside() {
+        return start::run_inside(run);
+    }
+    note_omitted_faults(&omitted_faults(&run.description(), &run.spec.faults));
+    for option in options_without_effect(&run) {
+        output::note(&format!("warning: {}", warning(&run, option)));
+    }
+    if let Some(sentence) = unread_replicas(&run) {
+        output::note(&format!("warning: {sentence}"));
+    }
+    if run.spec.runs == 1 {
+        Ok(earlier_runs::and_main_run(run)?.1)
+    } else if earlier_runs::make(&mut run)? {
+        Ok(series::run(&run)?)
+    } else {
+        Ok(earlier_runs::without_main_run(&run.earlier_checks))
+    }
+}

@@ -1,0 +1,21 @@
+//! The subcommand `shrink`.
+
+use report::exit_code::Tally;
+use report::files::WriteError;
+
+use crate::executor::child_runs::ChildRuns;
+use crate::explain::Verbosity;
+use crate::explain::shrink::{ShrinkSpec, shrink};
+use runner::run::process::relative_paths;
+use crate::usage::bad_usage;
+
+/// Must be called while the process has one thread.
+pub fn run(spec: &ShrinkSpec) -> anyhow::Result<Tally> {
+    spec.rerun.enter_world(&spec.run)?;
+    // The only file that it writes itself is that of `--output`.
+    let of_output =
+        |error: anyhow::Error| if error.is::<WriteError>() { bad_usage(error) } else { error };
+    let shrunk = shrink(&ChildRuns::prepare()?, spec, Verbosity::Shown).map_err(of_output)?;
+    relative_paths::print(&shrunk.summary);
+    Ok(shrunk.tally)
+}

@@ -1,0 +1,181 @@
+//! Replaces an earlier site by a complete draft, and leaves all other files in its folder alone: a
+//! site is often a git repository, with files such as `CNAME`.
+//!
+//! The marker lists the files that were exported. It names both the old and the new ones while they
+//! are exchanged, so a command that is killed leaves none behind that the next one would not know.
+
+use std::collections::BTreeSet;
+use std::fs::{self, FileType};
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use report::files;
+
+use crate::executor::file_tree::{
+    copy_file, create_folder, entries, files_below, is_below, remove_file, remove_folder,
+    total_size,
+};
+use crate::executor::folder::INDEX;
+use crate::usage::BadUsage;
+
+const MARKER: &str = ".breakwater-site";
+/// The first line of a marker.
+const HEADING: &str = "The command `site` replaces these files:\n";
+
+/// Paths below the folder of a site.
+type Files = BTreeSet<PathBuf>;
+
+/// Refuses a folder that is neither new, nor empty, nor a site.
+pub(super) fn check_site(folder: &Path, results: &Path) -> Result<(), BadUsage> {
+    let is_empty = fs::read_dir(folder).is_ok_and(|mut entries| entries.next().is_none());
+    let holds_results = results.canonicalize().is_ok_and(|results| results.starts_with(folder));
+    if !folder.exists() || is_empty || (folder.join(MARKER).exists() && !holds_results) {
+        return Ok(());
+    }
+    Err(BadUsage(format!(
+        "{} contains files that are not from an earlier site\nhint: --out needs a new or empty folder",
+        folder.display()
+    )))
+}
+
+/// Empties the draft that a killed command may have left, and marks it.
+pub(super) fn clear_draft(draft: &Path) -> anyhow::Result<()> {
+    entries(draft, FileType::is_dir)?.iter().try_for_each(|folder| remove_folder(folder))?;
+    entries(draft, FileType::is_file)?.iter().try_for_each(|file| remove_file(file))?;
+    write_marker(draft, &Files::new())
+}
+
+/// The bytes of a draft once it is installed.
+pub(super) fn size(draft: &Path) -> anyhow::Result<u64> {
+    let mut files = files_below(draft, usize::MAX)?;
+    files.retain(|file| *file != draft.join(MARKER));
+    Ok(HEADING.len() as u64 + size_of(&files, draft)?)
+}
+
+/// The bytes that these files below `root` add to a site, with their lines in the marker.
+pub(super) fn size_of(files: &[PathBuf], root: &Path) -> anyhow::Result<u64> {
+    let lines =
+        relative(files, root).iter().map(|file| file.as_os_str().len() as u64 + 1).sum::<u64>();
+    Ok(total_size(files)? + lines)
+}
+
+/// Moves the files of the draft into the site, and removes those of the export before.
+pub(super) fn install(draft: &Path, site: &Path) -> anyhow::Result<()> {
+    let mut new = relative(&files_below(draft, usize::MAX)?, draft);
+    new.remove(Path::new(MARKER));
+    create_folder(site)?;
+    let old = exported(site)?;
+    let is_taken = |file: &&PathBuf| {
+        !is_reachable(site, file)
+            || !old.contains(*file) && site.join(file).symlink_metadata().is_ok()
+    };
+    if let Some(file) = new.iter().find(is_taken) {
+        let path = site.join(file);
+        let reason = format!(
+            "the site needs {}, but a file or link of yours is at that path\nhint: move it away",
+            path.display()
+        );
+        return Err(BadUsage(reason).into());
+    }
+    write_marker(site, &(&old | &new))?;
+    // The start page comes last, so that all its links have targets.
+    for file in new.iter().filter(|file| *file != Path::new(INDEX)).chain(new.get(Path::new(INDEX)))
+    {
+        let target = site.join(file);
+        create_folder(target.parent().unwrap_or(site))?;
+        if fs::rename(draft.join(file), &target).is_err() {
+            // The site is on another file system.
+            remove_file(&target)?;
+            copy_file(&draft.join(file), draft, site)?;
+        }
+    }
+    for file in old.difference(&new).filter(|file| is_reachable(site, file)) {
+        remove_file(&site.join(file))?;
+        let folders = file.ancestors().skip(1).filter(|folder| !folder.as_os_str().is_empty());
+        // The first folder that is not empty ends this.
+        let _ = folders.into_iter().try_for_each(|folder| fs::remove_dir(site.join(folder)));
+    }
+    write_marker(site, &new)
+}
+
+fn relative(files: &[PathBuf], root: &Path) -> Files {
+    files.iter().filter_map(|file| Some(file.strip_prefix(root).ok()?.to_owned())).collect()
+}
+
+/// Whether the way to a file of the site has only folders, and no link that leads out of it.
+fn is_reachable(site: &Path, file: &Path) -> bool {
+    let mut folders = file.ancestors().skip(1).filter(|folder| !folder.as_os_str().is_empty());
+    folders
+        .all(|folder| site.join(folder).symlink_metadata().ok().is_none_or(|found| found.is_dir()))
+}
+
+fn write_marker(site: &Path, files: &Files) -> anyhow::Result<()> {
+    // A name with a line break would read as two others.
+    let names =
+        files.iter().filter_map(|file| file.to_str()).filter(|name| !name.contains(['\n', '\r']));
+    let lines: String = names.flat_map(|name| [name, "\n"]).collect();
+    Ok(files::write_atomically(&site.join(MARKER), format!("{HEADING}{lines}").as_bytes())?)
+}
+
+/// The files that earlier exports wrote.
+fn exported(site: &Path) -> anyhow::Result<Files> {
+    let marker = site.join(MARKER);
+    if !marker.exists() {
+        return Ok(Files::new());
+    }
+    let text =
+        fs::read_to_string(&marker).with_context(|| format!("cannot read {}", marker.display()))?;
+    Ok(text.lines().skip(1).filter(|line| is_below(line)).map(Into::into).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use runner::run::records::own_files::tests::write;
+
+    /// Exports these files, and returns those of the site without its marker.
+    fn export(site: &Path, files: &[&str]) -> anyhow::Result<Vec<String>> {
+        let draft = tempfile::tempdir().unwrap();
+        write(draft.path(), files);
+        install(draft.path(), site)?;
+        let found = relative(&files_below(site, usize::MAX)?, site);
+        Ok(found
+            .iter()
+            .map(|file| file.display().to_string())
+            .filter(|name| name != MARKER)
+            .collect())
+    }
+
+    #[test]
+    fn only_exported_files_are_replaced() {
+        let site = tempfile::tempdir().unwrap();
+        export(site.path(), &["index.html", "hunt/1/index.html", "hunt/2/runs/a/log"]).unwrap();
+        write(site.path(), &[".git/HEAD", "CNAME", "hunt/1/notes.md"]);
+        let after = export(site.path(), &["index.html", "hunt/3/index.html"]).unwrap();
+        assert_eq!(
+            after,
+            [".git/HEAD", "CNAME", "hunt/1/notes.md", "hunt/3/index.html", "index.html"]
+        );
+        assert!(!site.path().join("hunt/2").exists());
+        assert!(
+            export(site.path(), &["CNAME"]).unwrap_err().to_string().contains("CNAME, but a file")
+        );
+    }
+
+    #[test]
+    fn no_path_leads_out_of_the_site() {
+        let outer = tempfile::tempdir().unwrap();
+        let site = outer.path().join("site");
+        write(outer.path(), &["mine/index.html"]);
+        export(&site, &["index.html"]).unwrap();
+        std::os::unix::fs::symlink("../mine", site.join("hunt")).unwrap();
+        fs::write(
+            site.join(MARKER),
+            format!("{HEADING}index.html\n../mine/index.html\nhunt/index.html\n"),
+        )
+        .unwrap();
+        assert!(export(&site, &["hunt/index.html"]).is_err());
+        export(&site, &["index.html"]).unwrap();
+        assert!(outer.path().join("mine/index.html").exists());
+    }
+}

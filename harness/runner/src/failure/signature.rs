@@ -1,0 +1,455 @@
+//! [`Signature`]: the part of a failure that is the same in every run that hits the same defect.
+
+use std::fmt;
+
+use platform::output;
+use serde::{Deserialize, Serialize};
+use systems::ClientFailure;
+
+use super::{
+    COMMANDS, COUNTER_TOO_LOW, CRASH, IMPOSSIBLE_RESULT, LOSSES, LOST_WRITE, NOT_LINEARIZABLE,
+    POSSIBLE_LOSS, RECOVERY, REPLICA_BEHIND, REPLICAS, SPIN, STALE_READ, START, STATUS, WENT_BACK,
+};
+
+/// The wildcard that matches any text in a field of a [`Signature`]. Users can write it in the file
+/// of accepted findings.
+pub const ANY: &str = "{any}";
+/// The beginning of the message of a Rust panic.
+pub const PANICKED: &str = "panicked: ";
+/// Parts of the messages with which a thread of a Rust program panics because another thread has.
+const ECHOES: [&str; 8] = [
+    "PoisonError",
+    "SendError",
+    "RecvError",
+    "JoinError",
+    "Any { .. }",
+    "thread panicked",
+    "panic in a ",
+    "isconnected",
+];
+/// Anomalies that every failure of their check has, and that therefore do not tell defects apart.
+const UNSPECIFIC_ANOMALIES: [&str; 8] = [
+    NOT_LINEARIZABLE,
+    IMPOSSIBLE_RESULT,
+    "causal-reverse",
+    "duplicate-id",
+    "not-sequential",
+    "trailing-nil",
+    "two-holders",
+    "unbounded-staleness",
+];
+/// The anomalies that earlier releases reported together as [`NOT_LINEARIZABLE`].
+const KINDS_OF_NOT_LINEARIZABLE: [&str; 5] =
+    [LOST_WRITE, POSSIBLE_LOSS, REPLICA_BEHIND, WENT_BACK, IMPOSSIBLE_RESULT];
+/// Adya's anomalies that are cycles of dependencies between transactions.
+const CYCLES: [&str; 5] = ["G0", "G1c", "G-single", "G-nonadjacent", "G2-item"];
+/// The suffixes of the forms of a cycle, from the most severe to the mildest. The milder forms are
+/// cycles only with edges of process order or of real-time order.
+const CYCLE_SUFFIXES: [&str; 3] = ["", "-process", "-realtime"];
+/// Names of months and weekdays in log timestamps, which [`without_numbers`] treats as numbers.
+const DATE_WORDS: [&str; 19] = [
+    "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec", "Mon",
+    "Tue", "Wed", "Thu", "Fri", "Sat", "Sun",
+];
+
+/// Identifies a failure across runs. A signature leaves out what varies between runs (node, time,
+/// numbers) and Breakwater's own wording, which may change between releases.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Signature {
+    /// The name of the check that failed, such as `linearizable` or `crash`.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub check: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub workload: Option<String>,
+    /// The kind of anomaly that the checker found, such as `stale-read` or `G1a`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub anomaly: Option<String>,
+    /// The name of the assertion, test command or child process that failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// For a failed recovery: the request that a node did not serve, such as `write`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub asked: Option<String>,
+    /// How the failed process exited, such as `SIGSEGV` or `status 3`. A panic that has caused the exit
+    /// has none, so that it is the same failure whether or not it ends its process.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ended: Option<String>,
+    /// The error or panic message of the system under test, normalised by [`without_numbers`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// For a crash: the function and the source file of its root cause.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub location: Option<String>,
+}
+
+impl Signature {
+    pub fn of_check(check: &str) -> Signature {
+        Signature { check: check.to_owned(), ..Signature::default() }
+    }
+
+    /// A wildcard signature that matches every failure of the check named `check`.
+    pub fn any_of_check(check: &str) -> Signature {
+        let any = || Some(ANY.to_owned());
+        Signature {
+            anomaly: any(),
+            name: any(),
+            asked: any(),
+            ended: any(),
+            message: any(),
+            location: any(),
+            ..Signature::of_check(check)
+        }
+    }
+
+    /// Whether `self`, taken as a pattern, matches the failure `seen`. This is the only definition
+    /// of "the same failure": all fields must be equal, except that `self` may omit its check and
+    /// its workload, and may contain the wildcard [`ANY`].
+    pub fn names(&self, seen: &Signature) -> bool {
+        let fits = |own: &Option<String>, seen: &Option<String>| {
+            matches(own.as_deref().unwrap_or_default(), seen.as_deref().unwrap_or_default())
+        };
+        let is_operation = |it: &Signature| matches!(it.asked.as_deref(), Some("read" | "write"));
+        // A read and a write that fail with the same answer count as equal. Which of the two a
+        // recovering node gets depends on what it happened to serve before the first fault.
+        if is_operation(self) && is_operation(seen) && self.asked != seen.asked {
+            return self.names(&Signature { asked: self.asked.clone(), ..seen.clone() });
+        }
+        if let Some(message) = self.upgraded_message().filter(|_| self.message != seen.message) {
+            return Signature { message: Some(message.to_owned()), ..self.clone() }.names(seen);
+        }
+        if self.has_anomaly(&[NOT_LINEARIZABLE]) && seen.has_anomaly(&KINDS_OF_NOT_LINEARIZABLE) {
+            return Signature { anomaly: seen.anomaly.clone(), ..self.clone() }.names(seen);
+        }
+        (self.check.is_empty() || matches(&self.check, &seen.check))
+            && (self.workload.is_none() || fits(&self.workload, &seen.workload))
+            && self.details().into_iter().zip(seen.details()).all(|(own, seen)| fits(own, seen))
+    }
+
+    /// If `self` is a failed recovery that an earlier release stored, returns its message in
+    /// today's form. Those releases dropped the error of a status request, and kept the harness's
+    /// own words in the message.
+    fn upgraded_message(&self) -> Option<&str> {
+        match self.message.as_deref() {
+            _ if self.check != RECOVERY || self.follows_exit() => None,
+            None => (self.asked.as_deref() == Some(STATUS)).then_some(ANY),
+            Some(message) => {
+                Some(ClientFailure::words_of_system(message)).filter(|it| *it != message)
+            }
+        }
+    }
+
+    pub fn has_anomaly(&self, anomalies: &[&str]) -> bool {
+        self.anomaly.as_deref().is_some_and(|it| anomalies.contains(&it))
+    }
+
+    /// Whether this failure is the loss of an acknowledged write.
+    pub fn is_loss(&self) -> bool {
+        self.has_anomaly(&LOSSES) || self.has_anomaly(&[COUNTER_TOO_LOW])
+    }
+
+    /// Whether this failure is a failed recovery that is explained by nodes having exited.
+    pub fn follows_exit(&self) -> bool {
+        self.check == RECOVERY && self.ended.as_deref().is_some_and(|ended| ended != ANY)
+    }
+
+    /// Whether this failure is a failed recovery although no node exited.
+    pub fn is_hang(&self) -> bool {
+        self.check == RECOVERY && !self.follows_exit()
+    }
+
+    /// Whether this failure says only that serving has stopped: a failed recovery, or an endless loop.
+    pub(crate) fn is_standstill(&self) -> bool {
+        [RECOVERY, SPIN].contains(&self.check.as_str())
+    }
+
+    /// Whether this failure is a Rust panic about another thread that has died.
+    pub(crate) fn is_echo_of_panic(&self) -> bool {
+        let message = self.message.as_ref().and_then(|it| it.strip_prefix(PANICKED));
+        message.is_some_and(|message| ECHOES.iter().any(|part| message.contains(part)))
+    }
+
+    /// Whether this failure is a crash of which nothing but the signal is known. Any defect can cause it.
+    pub fn is_silent_crash(&self) -> bool {
+        let has_only_signal = match &self.message {
+            Some(message) => message.starts_with("Segmentation fault"),
+            None => self.ended.as_ref().is_none_or(|ended| ended.starts_with("SIG")),
+        };
+        self.check == CRASH && self.name.is_none() && self.location.is_none() && has_only_signal
+    }
+
+    /// Whether this failure is a crash or a hang.
+    pub fn is_outage(&self) -> bool {
+        self.check == CRASH || self.is_hang()
+    }
+
+    /// Whether this failure is a failed recovery in which a running node gave no answer at all.
+    fn is_silent_hang(&self) -> bool {
+        self.check == RECOVERY
+            && self.ended.is_none()
+            && matches!(self.asked.as_deref(), Some(STATUS | "read" | "write"))
+            && self.message.as_deref().is_none_or(str::is_empty)
+    }
+
+    /// Whether a campaign's report lists `self` and `seen` in one row. This is looser than
+    /// [`Signature::names`], and is never used to accept a failure: the workload is ignored, the
+    /// messages of a test command may differ in one word, such as a random name, and those of a crash
+    /// may differ in the value that they print.
+    pub fn resembles(&self, seen: &Signature) -> bool {
+        let [own, other] = [self, seen]
+            .map(|it| Vec::from_iter(it.message.iter().flat_map(|text| text.split(' '))));
+        let is_alike = self.check == COMMANDS
+            && own.len() > 2
+            && own.len() == other.len()
+            && own.iter().zip(&other).filter(|(own, other)| own != other).count() == 1;
+        let is_alike =
+            is_alike || self.without_values().is_some_and(|it| Some(it) == seen.without_values());
+        let message = if is_alike { &seen.message } else { &self.message };
+        // Each workload has its own name for a lost write.
+        self.is_loss() && seen.is_loss()
+            // A node may still answer a status request just before it hangs.
+            || self.is_silent_hang() && seen.is_silent_hang()
+            || Signature { message: message.clone(), ..self.in_any_workload() }.names(seen)
+    }
+
+    /// The parts of a crash's message beside the values that it prints: texts in quotes, and all from
+    /// the first brace on. `None` without a location, because the message alone identifies such a crash.
+    fn without_values(&self) -> Option<Vec<&str>> {
+        let message =
+            self.message.as_ref().filter(|_| self.check == CRASH && self.location.is_some())?;
+        let words = message.split('{').next()?;
+        let parts = Vec::from_iter(words.split(['\'', '"']));
+        // A quote without a partner is an apostrophe.
+        Some(if parts.len() % 2 == 1 {
+            parts.into_iter().step_by(2).collect()
+        } else {
+            vec![words]
+        })
+    }
+
+    fn details(&self) -> [&Option<String>; 6] {
+        [&self.anomaly, &self.name, &self.asked, &self.ended, &self.message, &self.location]
+    }
+
+    /// A pattern that matches this failure in any workload. For a stale read the pattern also
+    /// matches any check, because that anomaly means the same in all of them.
+    pub fn in_any_workload(&self) -> Signature {
+        let check = if self.is_old_read() { String::new() } else { self.check.clone() };
+        Signature { check, workload: None, ..self.clone() }
+    }
+
+    /// This signature, followed by those of the milder anomalies that the same defect can cause
+    /// with other timing. For example, `G1c` also gives `G1c-process` and `G1c-realtime`.
+    pub fn and_milder(&self) -> Vec<Signature> {
+        let with = |anomaly: String| Signature { anomaly: Some(anomaly), ..self.clone() };
+        let anomaly = self.anomaly.as_deref().unwrap_or_default();
+        if self.is_old_read() {
+            return vec![self.in_any_workload()];
+        }
+        if self.has_anomaly(&[NOT_LINEARIZABLE, IMPOSSIBLE_RESULT]) {
+            return vec![self.clone(), with(STALE_READ.to_owned())];
+        }
+        let forms = CYCLES.map(|cycle| CYCLE_SUFFIXES.map(|suffix| format!("{cycle}{suffix}")));
+        let milder = forms
+            .into_iter()
+            .flat_map(|forms| forms.into_iter().skip_while(|form| form != anomaly).skip(1));
+        std::iter::once(self.clone()).chain(milder.map(with)).collect()
+    }
+
+    /// This signature with its anomaly replaced by `stale-read`, the mildest violation of
+    /// linearizability. `None` for any other kind of failure.
+    pub fn as_stale_read(&self) -> Option<Signature> {
+        let is_violation = self.has_anomaly(&[STALE_READ, NOT_LINEARIZABLE])
+            || self.has_anomaly(&KINDS_OF_NOT_LINEARIZABLE);
+        is_violation.then(|| Signature { anomaly: Some(STALE_READ.to_owned()), ..self.clone() })
+    }
+
+    /// Whether the cluster did not start within the time limit, although no node exited.
+    pub fn is_slow_start(&self) -> bool {
+        self.check == START && self.ended.is_none()
+    }
+
+    pub fn is_stale_read(&self) -> bool {
+        self.anomaly.as_deref() == Some(STALE_READ)
+    }
+
+    pub fn may_be_loss(&self) -> bool {
+        self.has_anomaly(&[POSSIBLE_LOSS])
+    }
+
+    /// Whether a read returned an old value: a stale read, or a read that went back after a restart.
+    pub fn is_old_read(&self) -> bool {
+        self.has_anomaly(&[STALE_READ, WENT_BACK])
+    }
+
+    /// Whether this failure is about wrong data: an anomaly in a history, or replicas that differ.
+    pub fn is_wrong_data(&self) -> bool {
+        self.workload.is_some() || self.anomaly.is_some() || self.check == REPLICAS
+    }
+
+    /// Whether a run with this failure can be varied to find the failure's trigger. A run with a
+    /// spinning node does not end by itself, and a run that does not start has no faults to vary.
+    pub fn allows_experiments(&self) -> bool {
+        ![SPIN, START].contains(&self.check.as_str())
+    }
+
+    /// Whether this signature says only which check failed, with no detail that tells defects
+    /// apart.
+    pub fn is_whole_check(&self) -> bool {
+        let says_nothing = |detail: &str| {
+            detail.replace(ANY, "").trim().is_empty() || UNSPECIFIC_ANOMALIES.contains(&detail)
+        };
+        self.details().into_iter().flatten().all(|detail| says_nothing(detail))
+    }
+
+    /// Whether this failure could mask other defects, as a cluster that never recovers masks lost
+    /// writes. A run with such a failure does not count as valid even if the failure is accepted.
+    pub fn may_mask_others(&self) -> bool {
+        [RECOVERY, SPIN, START].contains(&self.check.as_str())
+            || self.is_wrong_data() && self.is_whole_check()
+    }
+}
+
+/// Formats the signature as one line, such as `set-full: lost-element, in the workload set`.
+impl fmt::Display for Signature {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let parts = [&self.check].into_iter().chain(self.details().into_iter().take(5).flatten());
+        let parts = parts.map(String::as_str).filter(|part| !part.is_empty() && *part != ANY);
+        let mut text = Vec::from_iter(parts).join(": ");
+        text.extend(
+            self.location
+                .iter()
+                .filter(|location| *location != ANY)
+                .map(|location| format!(", at {location}")),
+        );
+        text.extend(self.workload.iter().map(|workload| format!(", in the workload {workload}")));
+        formatter.write_str(&output::one_line(&text))
+    }
+}
+
+/// Whether `text` equals `pattern`, in which each [`ANY`] stands for any text.
+fn matches(pattern: &str, text: &str) -> bool {
+    let Some((start, rest)) = pattern.split_once(ANY) else { return pattern == text };
+    let (middle, end) = rest.rsplit_once(ANY).unwrap_or(("", rest));
+    let inner = text.strip_prefix(start).and_then(|text| text.strip_suffix(end));
+    inner
+        .and_then(|inner| {
+            middle.split(ANY).try_fold(inner, |left, part| Some(left.split_once(part)?.1))
+        })
+        .is_some()
+}
+
+/// Replaces each number, address, timestamp or list of them in `text` with `#`, because they differ
+/// between runs. For example, `page 17 is lost` becomes `page # is lost`.
+pub fn without_numbers(text: &str) -> String {
+    const WITHIN_NUMBERS: [char; 7] = ['.', ',', ':', '-', '/', '+', ' '];
+    let mut plain = String::new();
+    // The system must not be able to write a wildcard into an entry.
+    for piece in
+        text.trim().replace(ANY, "(any)").split_inclusive(|sign: char| !sign.is_alphanumeric())
+    {
+        let word = piece.trim_end_matches(|sign: char| !sign.is_alphanumeric());
+        let first_digit = word.find(|sign: char| sign.is_ascii_digit());
+        let is_hex = word.chars().all(|sign| sign.is_ascii_hexdigit());
+        let continues_id = is_hex && word.len() >= 4 && plain.ends_with("#-");
+        if first_digit.is_some_and(|first| first == 0 || is_hex)
+            || continues_id
+            || DATE_WORDS.contains(&word)
+        {
+            let before = plain.trim_end_matches(WITHIN_NUMBERS);
+            match before.ends_with('#') {
+                true => plain.truncate(before.len()),
+                false if plain.ends_with(" -") => plain.replace_range(plain.len() - 1.., "#"),
+                false => plain.push('#'),
+            }
+        } else {
+            plain += &word[..first_digit.unwrap_or(word.len())];
+            plain.extend(first_digit.map(|_| '#'));
+        }
+        plain += &piece[word.len()..];
+    }
+    plain
+}
+
+impl Signature {
+    /// For tests: parses a signature from TOML fields, such as `check = 'crash', message = 'x'`.
+    pub fn example(fields: &str) -> Signature {
+        format!("{{ {fields} }}").parse::<toml::Value>().unwrap().try_into().unwrap()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_numbers_leave_a_message() {
+        for (text, plain) in [
+            ("2026-11-22T13:05:01.3Z ERROR n2 lost 1.5s", "# ERROR n# lost #"),
+            ("7:M 31 Dec 2026 10:00:01.5 no log", "#:M # no log"),
+            ("peer 10.0.0.2:80 (a3f9) has [1, 2, 3], not -4", "peer # (#) has [#], not #"),
+            ("bad face at 0xc000, é3 {any}", "bad face at #, é# (any)"),
+        ] {
+            assert_eq!(without_numbers(text), plain);
+        }
+    }
+
+    #[test]
+    fn a_read_and_a_write_with_the_same_answer_are_one_failure() {
+        let failed = |asked: &str, message: &str| {
+            Signature::example(&format!(
+                "check = 'recovery', asked = '{asked}', message = '{message}'"
+            ))
+        };
+        let write = failed("write", "not connected");
+        assert!(write.names(&failed("read", "not connected")));
+        assert!(!write.names(&failed("read", "damaged")));
+        assert!(!write.names(&failed("status", "not connected")));
+
+        let hang = failed("status", "");
+        assert!(hang.resembles(&failed("write", "")) && !hang.names(&failed("write", "")));
+        assert!(!hang.resembles(&write));
+    }
+
+    #[test]
+    fn a_signature_names_only_what_it_spells_out() {
+        let seen =
+            Signature::example("check = 'crash', message = 'no key a in log', location = 'a.rs'");
+        let names = |fields| Signature::example(fields).names(&seen);
+        assert!(seen.names(&seen));
+        assert!(names("message = 'no key {any} in {any}', location = '{any}'"));
+        assert!(!names("check = 'crash'"));
+        assert!(!names("message = 'no key a in log'"));
+        assert!(!names("message = 'no key {any} a in log', location = 'a.rs'"));
+        assert!(!names("message = '{any}', location = 'a.rs', ended = 'SIGABRT'"));
+    }
+
+    #[test]
+    fn crashes_that_print_another_value_share_a_finding_but_not_an_entry() {
+        let crash = |message: &str, file: &str| {
+            Signature::example(&format!(
+                "check = 'crash', message = '{message}', location = '{file}'"
+            ))
+        };
+        let vote = crash("unexpected Envelope { message: Vote }", "a.rs");
+        let read = "unexpected Envelope { message: Read { seq: # } }";
+        assert!(vote.resembles(&crash(read, "a.rs")) && !vote.names(&crash(read, "a.rs")));
+        assert!(!vote.resembles(&crash(read, "b.rs")));
+        let says = |message: &str| Signature { message: Some(message.to_owned()), ..vote.clone() };
+        assert!(says("KeyError: 'alice'").resembles(&says("KeyError: 'bob'")));
+        assert!(!says("key 'a' is lost").resembles(&says("key 'a' is damaged")));
+        assert!(!says("can't open").resembles(&says("can't read")));
+        assert!(!vote.resembles(&crash("late Envelope { message: Vote }", "a.rs")));
+    }
+
+    #[test]
+    fn an_anomaly_brings_only_milder_forms() {
+        let forms = |anomaly: &str| {
+            let all = Signature::example(&format!("anomaly = '{anomaly}'")).and_milder();
+            Vec::from_iter(all.into_iter().filter_map(|form| form.anomaly)).join(" ")
+        };
+        assert_eq!(forms("G2-item"), "G2-item G2-item-process G2-item-realtime");
+        assert_eq!(forms("G-single-realtime"), "G-single-realtime");
+        assert_eq!(forms("G1a"), "G1a");
+    }
+}

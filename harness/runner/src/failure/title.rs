@@ -1,0 +1,271 @@
+//! Builds the title of a failure: what happened, on which node, and under which fault. A title
+//! claims no cause. Pure.
+
+use std::collections::BTreeSet;
+
+use nemesis::FaultClass;
+use record::FaultRecord;
+use report::words;
+
+use crate::failure::{
+    AGREEMENT, ASSERTIONS, COMMANDS, CRASH, Failure, IMPOSSIBLE_RESULT, RECOVERY, REPLICAS, SPIN,
+    START, TERMS, is_limit,
+};
+
+/// Maximum number of characters that a title quotes from a message of the system under test.
+const QUOTE_MAX: usize = 90;
+
+/// Maximum number of kinds of fault that a title names.
+const KINDS_MAX: usize = 3;
+
+/// What happened, for each anomaly that a checker can report. `{on}` stands for ` on n2` if the node is
+/// known. A cycle is listed without its suffix `-process` or `-realtime`.
+const ANOMALIES: &[(&str, &str)] = &[
+    ("lost-write", "Lost write"),
+    ("lost-element", "Lost write"),
+    ("lost-row", "Lost write"),
+    ("replica-behind", "Acknowledged write that stays missing{on}"),
+    ("stale-read", "Stale read{on}"),
+    ("possible-loss", "Stale read or lost write{on}"),
+    ("went-back", "Read that went back in time{on}"),
+    ("vanished-write", "Unacknowledged write that came and went"),
+    ("unwritten-value", "Read of a value that was never written{on}"),
+    ("never-written", "Read of a value that was never written{on}"),
+    ("not-linearizable", "Impossible result{on}"),
+    ("not-sequential", "Results that no order of the operations explains"),
+    ("missed-write", "Read that missed a completed write{on}"),
+    ("unbounded-staleness", "Result that no lag of the reads explains"),
+    ("read-your-writes", "Client did not see its own write"),
+    ("monotonic-reads", "Client read an older value than before"),
+    ("monotonic-writes", "Writes of one client took effect out of order"),
+    ("writes-follow-reads", "Write took effect before a value that its client had read"),
+    ("counter-too-low", "Counter lost an acknowledged increment"),
+    ("counter-too-high", "Counter has an increment that nobody made"),
+    ("wrong-total", "Bank accounts do not add up"),
+    ("nil-balance", "Bank account without a balance"),
+    ("unexpected-key", "Bank account that nobody opened"),
+    ("negative-value", "Overdrawn bank account"),
+    ("impossible-balance", "Balance that no transfers explain"),
+    ("unexpected-element", "Element that nobody added"),
+    ("duplicate-element", "Element that appears twice"),
+    ("failed-add-visible", "Refused write that took effect"),
+    ("failed-enqueue-visible", "Refused write that took effect"),
+    ("failed-write", "Refused write that took effect"),
+    ("duplicate-id", "Identifier that was given out twice"),
+    ("two-holders", "Two clients held one lock"),
+    ("token-not-growing", "Fencing token that did not grow"),
+    ("stale-token-accepted", "Outdated fencing token that was accepted"),
+    ("token-reused", "Fencing token that was given out twice"),
+    ("value-not-growing", "Counter value that did not grow"),
+    ("timestamp-not-growing", "Timestamp that did not grow"),
+    ("read-went-back", "Client read an older value than before"),
+    ("duplicate-row", "Row that appears twice"),
+    ("values-out-of-order", "Values out of the order of their timestamps"),
+    ("trailing-nil", "Later write visible without an earlier one"),
+    ("causal-reverse", "Later write visible without an earlier one"),
+    ("long-fork", "Two reads disagree on the order of two writes"),
+    // Logs.
+    ("duplicate", "Message at two offsets"),
+    ("inconsistent-offsets", "Two messages at one offset"),
+    ("int-nonmonotonic-poll", "Consumer went back within a transaction"),
+    ("int-nonmonotonic-send", "Messages of one transaction out of order"),
+    ("int-poll-skip", "Consumer skipped messages within a transaction"),
+    ("nonmonotonic-poll", "Consumer went back"),
+    ("nonmonotonic-send", "Messages of one producer out of order"),
+    ("poll-skip", "Consumer skipped messages"),
+    ("polled-before-sent", "Message received before it was sent"),
+    ("precommitted-read", "Message received before its commit"),
+    ("unexpected-message", "Message that nobody sent"),
+    ("unseen", "Acknowledged message that no consumer received"),
+    // Watches and revisions.
+    ("atomic", "Watch delivered part of a revision"),
+    ("bookmarkable", "Watch reported progress before all changes"),
+    ("filter", "Watch delivered a change outside its range"),
+    ("inconsistent-change", "Two versions of one change"),
+    ("is-create", "Watch mistook an update for a creation"),
+    ("ordered", "Watch delivered changes out of order"),
+    ("prev-kv", "Watch delivered a wrong previous value"),
+    ("reliable", "Watch skipped a change"),
+    ("resumable", "Watch began at the wrong revision"),
+    ("unique", "Watch delivered a change twice"),
+    ("duplicate-revision", "Revision that was given out twice"),
+    ("stale-revision", "Revision that went back"),
+    ("wrong-scan", "Scan that differs from the state at its revision"),
+    // Transactions.
+    ("G0", "Transactions overwrote each other in a cycle"),
+    ("G1a", "Read of an aborted write"),
+    ("G1b", "Read of an intermediate write"),
+    ("G1c", "Transactions read from each other in a cycle"),
+    ("G-single", "Transaction missed an earlier write"),
+    ("G-nonadjacent", "Transactions saw writes in different orders"),
+    ("G2-item", "Write skew"),
+    ("duplicate-elements", "Element that appears twice"),
+    ("thin-air-read", "Read of a value that was never written{on}"),
+    ("future-read", "Transaction read its own later write"),
+    ("dirty-update", "Write that builds on an aborted write"),
+    ("incompatible-order", "Reads disagree on the order of appends"),
+    ("non-monotonic-read", "Transaction was seen and then missed"),
+    ("internal", "Transaction contradicts its own reads or writes"),
+    ("fractured-read", "Read of only part of a transaction"),
+    ("causality-violation", "Read that missed a write which its causes had seen"),
+    ("lost-update", "Lost update"),
+    ("prefix-cycle", "Reads that no order of commits explains"),
+    ("no-snapshot-order", "Reads that no snapshots explain"),
+    ("no-serial-order", "Reads that no order of transactions explains"),
+];
+
+/// The title of `failure`, such as `Stale read on n2 during a partition`. `faults` are all faults
+/// of its run.
+pub fn of(failure: &Failure, faults: &[FaultRecord]) -> String {
+    let node = |preposition: &str| {
+        failure.node.map(|node| format!(" {preposition} {node}")).unwrap_or_default()
+    };
+    let signature = &failure.signature;
+    let what = match (signature.check.as_str(), signature.anomaly.as_deref()) {
+        (CRASH, _) => format!("Crash{}", node("of")),
+        (START, _) => format!("No start{}", node("of")),
+        (RECOVERY, _) => format!("No recovery{}", node("of")),
+        (REPLICAS, _) => "Replicas differ".to_owned(),
+        (TERMS, _) => "Two leaders of one term".to_owned(),
+        (AGREEMENT, _) => "Nodes disagree".to_owned(),
+        (ASSERTIONS, _) => "Failed assertion".to_owned(),
+        (COMMANDS, _) => "Failed test command".to_owned(),
+        (SPIN, _) => format!("Endless loop{}", node("on")),
+        (check, _) if is_limit(check) => format!("Missed {check}"),
+        (_, Some(IMPOSSIBLE_RESULT)) => {
+            let operation = failure.wrong_operation().map(|it| format!(" of a {}", it.f));
+            format!("Impossible result{}{}", operation.unwrap_or_default(), node("on"))
+        }
+        (check, anomaly) => match anomaly.and_then(describe_anomaly) {
+            Some(what) => what.replace("{on}", &node("on")),
+            // Only the checker of a user has other anomalies.
+            None => format!("Violation of {}{}", anomaly.unwrap_or(check), node("on")),
+        },
+    };
+    let quote = [&signature.name, &signature.message, &signature.ended]
+        .into_iter()
+        .flatten()
+        .find(|text| !text.is_empty() && *text != crate::failure::ANY);
+    // A leading `#` stands for the timestamp of a log line.
+    let quote = quote.map(|text| text.strip_prefix("# ").unwrap_or(text));
+    let quote = quote.map(|text| format!(": {}", words::shorten(text, QUOTE_MAX)));
+    format!("{what}{}{}", fault_phrase(failure, faults), quote.unwrap_or_default())
+}
+
+fn describe_anomaly(anomaly: &str) -> Option<String> {
+    let plain = anomaly.trim_end_matches("-realtime").trim_end_matches("-process");
+    let (_, what) = ANOMALIES.iter().find(|(name, _)| *name == plain)?;
+    // Jepsen's users know the anomalies of transactions by Adya's names.
+    Some(if anomaly.starts_with('G') { format!("{what} ({anomaly})") } else { (*what).to_owned() })
+}
+
+/// The part of a title that describes the faults, such as ` after a partition of the leader`. To avoid
+/// blaming the wrong fault, `after` and `during` are used only if one kind is left to blame.
+fn fault_phrase(failure: &Failure, faults: &[FaultRecord]) -> String {
+    let end = failure.first_sign.or(failure.span.as_ref().map(|span| span.end)).or((failure
+        .signature
+        .check
+        == RECOVERY)
+        .then_some(u64::MAX));
+    let begun = Vec::from_iter(faults.iter().filter(|fault| fault.installed_time.is_some()));
+    let earlier = Vec::from_iter(begun.iter().copied().filter(|fault| fault.installed_time <= end));
+    let stale = failure.wrong_operation().filter(|_| failure.signature.is_stale_read());
+    let active = Vec::from_iter(begun.iter().copied().filter(|fault| {
+        stale.is_some_and(|read| {
+            fault.installed_time <= read.complete_time
+                && fault.healed_time.is_none_or(|end| end >= read.invoke_time)
+        })
+    }));
+    let kinds = |faults: &[&FaultRecord]| {
+        Vec::from_iter(BTreeSet::from_iter(faults.iter().map(|it| it.kind.clone())))
+    };
+    let single = |preposition: &str, faults: &[&FaultRecord]| {
+        let [kind] = &kinds(faults)[..] else { return None };
+        let hit_leader =
+            faults.iter().all(|it| it.targets.len() == 1 && it.description.contains(": leader"));
+        Some(format!(
+            " {preposition} {}{}",
+            noun(kind),
+            if hit_leader { " of the leader" } else { "" }
+        ))
+    };
+    if begun.is_empty() {
+        return " without faults".to_owned();
+    }
+    let named = single("during", &active)
+        .or_else(|| single("after", &earlier).filter(|_| kinds(&begun).len() == 1));
+    named.unwrap_or_else(|| {
+        format!(", {}", seen_with(&Vec::from_iter(kinds(&begun).iter().map(String::as_str))))
+    })
+}
+
+/// For example `seen with a kill and a partition`, for a failure whose trigger is not isolated.
+pub fn seen_with(kinds: &[&str]) -> String {
+    let mut nouns: Vec<String> = Vec::new();
+    for noun in kinds.iter().map(|kind| noun(kind)) {
+        nouns.extend((!nouns.contains(&noun)).then_some(noun));
+    }
+    if nouns.len() > KINDS_MAX + 1 {
+        let others = nouns.split_off(KINDS_MAX).len();
+        nouns.push(format!("{others} other kinds of fault"));
+    }
+    if nouns.is_empty() {
+        "seen without faults".to_owned()
+    } else {
+        format!("seen with {}", words::list(&nouns))
+    }
+}
+
+fn noun(kind: &str) -> String {
+    match FaultClass::of(kind) {
+        _ if ["partition", "pause", "kill"].contains(&kind) => format!("a {kind}"),
+        Some(FaultClass::Outage) | None => format!("the fault {kind}"),
+        Some(class) => class.words().to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use record::FaultOutcome;
+    use report::fixtures;
+
+    use super::*;
+    use crate::failure::Signature;
+
+    #[test]
+    fn a_loss_of_an_early_write_is_not_without_faults() {
+        let mut unseen = Failure::new(
+            Signature::example("check = 'kafka', anomaly = 'unseen'"),
+            None,
+            String::new(),
+        );
+        unseen.span = Some(0..1);
+        let faults =
+            ["power-loss", "pause"].map(|kind| fixtures::fault(kind, FaultOutcome::Installed));
+        assert!(of(&unseen, &faults[..1]).ends_with("received, seen with a power loss"));
+        assert!(of(&unseen, &faults).ends_with("seen with a pause and a power loss"));
+        assert!(of(&unseen, &[]).ends_with("without faults"));
+    }
+
+    #[test]
+    fn a_title_says_what_happened_and_after_what() {
+        let mut lost = Failure::new(
+            Signature::example("check = 'linearizable', anomaly = 'lost-write'"),
+            None,
+            String::new(),
+        );
+        lost.span = Some(0..u64::MAX);
+        let mut fault = fixtures::fault("partition", FaultOutcome::Installed);
+        (fault.description, fault.targets) =
+            ("partition: leader: n1 | n2 n3".to_owned(), vec!["n1".to_owned().try_into().unwrap()]);
+        assert_eq!(of(&lost, &[fault]), "Lost write after a partition of the leader");
+    }
+
+    #[test]
+    fn every_anomaly_of_every_checker_has_a_title() {
+        use workloads::checker::{CHECKERS, anomaly_kinds};
+        let kinds = CHECKERS.iter().filter_map(anomaly_kinds).flatten();
+        let missing = BTreeSet::from_iter(kinds.filter(|kind| describe_anomaly(kind).is_none()));
+        assert!(missing.is_empty(), "{missing:?}");
+    }
+}

@@ -1,0 +1,126 @@
+//! Several workloads in one run, such as `register+lease+watch`, and the rules for which go together.
+//!
+//! Each is a [`Part`] with clients and keys of its own, and is judged on its own operations as if it
+//! were alone. A run of one workload has one part.
+
+use std::path::Path;
+
+use check::promise::Part;
+use report::combined::{PARTS, RecordedPart, folder_of};
+use report::files::WriteError;
+use systems::Adapter;
+use workloads::registry;
+use workloads::workload::{REVISIONS, Workload};
+
+/// The names of the workloads in a value of `--workload`.
+pub fn parts(workload: &str) -> impl Iterator<Item = &str> {
+    // A program may have added a workload with such a name.
+    let is_one = registry::workload(workload).is_some();
+    workload.splitn(if is_one { 1 } else { usize::MAX }, '+')
+}
+
+/// Whether a search may give one run all these workloads. The read mode is one option of a run, so
+/// either all of them or none must be among `hunt.local-reads`.
+pub fn can_combine(description: &Adapter, workloads: &[&str]) -> bool {
+    let offered = description.offered_workloads();
+    let find = |name: &&str| offered.iter().copied().find(|workload| workload.name == *name);
+    let found: Option<Vec<&Workload>> = workloads.iter().map(find).collect();
+    let is_local = |name: &&str| description.hunt().local_reads.iter().any(|local| local == name);
+    found.is_some_and(|found| !found.is_empty() && refusal(description, &found).is_none())
+        && (workloads.iter().all(is_local) || !workloads.iter().any(is_local))
+}
+
+/// The reason why one run cannot have all these workloads, if there is one.
+pub(super) fn refusal(description: &Adapter, workloads: &[&Workload]) -> Option<String> {
+    if workloads.len() < 2 {
+        return None;
+    }
+    workloads.iter().enumerate().find_map(|(position, workload)| {
+        let name = workload.name;
+        if workloads[..position].iter().any(|earlier| earlier.name == name) {
+            return Some(format!("the workload {name} is named twice"));
+        }
+        let reason = reason_to_run_alone(description, workload)?;
+        let other = workloads.iter().find(|other| other.name != name)?.name;
+        Some(format!("the workload {name} cannot run together with {other}: {reason}"))
+    })
+}
+
+/// A workload with such a reason also cannot be moved to other keys.
+pub(super) fn reason_to_run_alone(
+    description: &Adapter,
+    workload: &Workload,
+) -> Option<&'static str> {
+    if description.has_own_load() {
+        Some("one run uses one test template")
+    } else if description.uses_option("workload") {
+        Some(
+            "the adapter file starts its nodes for a single workload, chosen by `options.workload`",
+        )
+    } else if workload.name == REVISIONS.name {
+        Some("it compacts the history of all keys, and reads the revision of the whole store")
+    } else if description.has_one_object(workload.name) {
+        Some(
+            "its operations have no key, so they cannot be separated from those of other workloads",
+        )
+    } else if is_added(workload) {
+        Some("it is a custom workload, so the keys that it uses are unknown")
+    } else {
+        None
+    }
+}
+
+/// Whether the workload is neither built in nor that of a description.
+pub(super) fn is_added(workload: &Workload) -> bool {
+    !workload.is_built_in() && registry::workload(workload.name).is_some()
+}
+
+/// Adds the parts of a combined run to the options of its `run.json`.
+pub(super) fn record(options: &mut serde_json::Value, parts: &[Part]) {
+    let recorded = |part: &Part| RecordedPart {
+        name: part.workload.name.to_owned(),
+        clients: part.clients.workers().len(),
+        property: part.promise.property.map(str::to_owned),
+    };
+    if parts.len() > 1 {
+        options[PARTS] = serde_json::json!(parts.iter().map(recorded).collect::<Vec<_>>());
+    }
+}
+
+/// Records the workloads that are not built in, so that the run can be judged again.
+pub(super) fn keep_own_workloads(run: &Path, parts: &[Part]) -> Result<(), WriteError> {
+    parts.iter().try_for_each(|part| {
+        let folder = part.label().map_or_else(|| run.to_owned(), |name| folder_of(run, name));
+        report::own_workload::keep(&folder, part.workload)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::run::RunSpec;
+    use crate::run::prepare::resolved::ResolvedRun;
+
+    #[test]
+    fn each_workload_gets_the_clients_that_it_needs() {
+        let run = ResolvedRun::resolve(RunSpec::default().workload("register+append")).unwrap();
+        let workers: Vec<_> = run.parts.iter().map(|part| part.clients.workers()).collect();
+        assert_eq!((workers, run.concurrency), (vec![0..15, 15..21], 21));
+    }
+
+    #[test]
+    fn combinations_that_are_not_sound_are_refused_by_name() {
+        let error = |name| ResolvedRun::resolve(RunSpec::default().workload(name)).err().unwrap().0;
+        assert!(error("watch+revisions").contains("revisions cannot run together with watch"));
+        assert!(error("set+kv+set").contains("set is named twice"));
+        assert!(error("set+").contains("unknown workload"));
+    }
+
+    #[test]
+    fn a_search_does_not_mix_read_modes() {
+        let store = systems::description("store").unwrap();
+        assert!(can_combine(&store, &["register", "lease", "watch"]));
+        assert!(can_combine(&store, &["session", "long-fork"]));
+        assert!(!can_combine(&store, &["session", "lease"]));
+    }
+}

@@ -1,0 +1,244 @@
+//! Reads the [`Evidence`] of a run from its files.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use nemesis::FaultClass;
+use record::FaultRecord;
+use report::checklist::{CRASH, DURABILITY, EXERCISED, NOT_CHECKED};
+use report::exit_code::Exit;
+use report::numbers::RecoveryOutcome;
+use report::recorded_run::{self, RecordedRun};
+use report::results::{DESCRIPTION, Results, RunInfo};
+use systems::own_load::is_final_check;
+use workloads::checker::{Check, Verdict};
+use workloads::history::EventKind;
+
+use crate::failure::{
+    ASSERTIONS, CLUSTER, COMMANDS, ENDS, EarlyFailure, Evidence, Failure, FaultsAndSettings,
+    HARNESS, InconclusiveCheck, InconclusiveKind, RECOVERY, RunConditions, STARVED, Signature,
+    is_history_check,
+};
+use crate::run::{RunSpec, SETTINGS, combined, detection};
+
+/// The command-line options that change the behaviour of the system under test, and so can be part
+/// of a failure's trigger.
+pub const SYSTEM_OPTIONS: [&str; 7] =
+    ["disk-model", "first-start", "fsync", "setup", "shards", "snapshot-entries", "storage"];
+
+/// Whether the clients of the run in the folder `run` have begun to record operations.
+pub fn has_load(run: &Path) -> bool {
+    run.join("history.jsonl").metadata().is_ok_and(|history| history.len() > 0)
+}
+
+/// Whether the run in the folder `run` has stopped its nodes, so that only checking is left.
+pub fn has_ended(run: &Path) -> bool {
+    run.join("facts.json").exists()
+}
+
+/// Reads the [`Evidence`] of the finished run in the folder `run`. Fails if the run has no results,
+/// unless the reason is that its cluster did not start.
+pub fn of_run(run: &Path) -> Result<Evidence, recorded_run::ReadRunError> {
+    recorded_run::info(run)?;
+    match recorded_run::results(run) {
+        Ok(results) => Ok(read(run, Some(&results))),
+        // A cluster that did not start leaves no results.
+        Err(_) if detection::has_not_started(run) => Ok(read(run, None)),
+        Err(error) => Err(error),
+    }
+}
+
+/// The evidence of the run in the folder `run`. `results` is `None` if the run was never checked.
+pub fn read(run: &Path, results: Option<&Results>) -> Evidence {
+    let faults = recorded_run::faults(run).unwrap_or_default();
+    let failures = detection::read(run);
+    let mut inconclusive_checks = results.map(inconclusive_checks).unwrap_or_default();
+    for inconclusive in inconclusive_checks
+        .iter_mut()
+        .filter(|inconclusive| inconclusive.check == COMMANDS && has_hung_command(run))
+    {
+        inconclusive.kind = InconclusiveKind::Undecided;
+    }
+    let early = failures.iter().flat_map(|failure| early_failures(failure, &faults)).collect();
+    let mut evidence = Evidence { early, ..Evidence::default() };
+    evidence.set_failures(&failures);
+    let failures = &mut evidence.failures;
+    let unhealed =
+        faults.iter().find(|fault| fault.installed_time.is_some() && fault.healed_time.is_none());
+    let is_recovery = |failure: &Signature| failure.check == RECOVERY;
+    if let Some(fault) = unhealed.filter(|_| failures.iter().any(is_recovery) && still_serves(run))
+    {
+        failures.retain(|failure| !is_recovery(failure));
+        let reason = format!(
+            "a node does not serve, but the fault `{}` could not be healed, which may be the \
+             cause",
+            fault.description
+        );
+        inconclusive_checks.push(InconclusiveCheck::new(
+            InconclusiveKind::Undecided,
+            RECOVERY,
+            reason,
+        ));
+    } else if let Some(results) = results
+        && results.recovery.outcome == RecoveryOutcome::NotRecovered
+        && let Some(cause) = results.facts.harness_failures.first()
+    {
+        let reason =
+            format!("{}, perhaps because the harness failed: {cause}", results.recovery.summary);
+        inconclusive_checks.push(InconclusiveCheck::new(
+            InconclusiveKind::Undecided,
+            RECOVERY,
+            reason,
+        ));
+    } else if failures.is_empty()
+        && results
+            .is_some_and(|results| matches!(results.exit(), Exit::Invalid | Exit::NotRecovered))
+    {
+        inconclusive_checks.push(InconclusiveCheck::new(
+            InconclusiveKind::Undecided,
+            HARNESS,
+            "the run failed, but its list of failures is empty".to_owned(),
+        ));
+    }
+    let conditions = recorded_run::info(run).map(|info| conditions(run, &info, &faults, results));
+    Evidence {
+        conditions: conditions.unwrap_or_default(),
+        inconclusive: inconclusive_checks,
+        ..evidence
+    }
+}
+
+/// Records which fault classes had begun when `failure` happened. Empty if all classes of the run
+/// had begun, or if the time is unknown.
+fn early_failures(failure: &Failure, faults: &[FaultRecord]) -> Vec<EarlyFailure> {
+    let fault_class_starts = detection::fault_class_starts(faults);
+    let begun_by = |time: u64| {
+        let begun = fault_class_starts.iter().filter(|(_, beginning)| **beginning <= time);
+        BTreeSet::from_iter(begun.map(|(class, _)| *class))
+    };
+    let at = |signature: Option<Signature>, time: Option<u64>| {
+        let early = EarlyFailure { failure: signature?, faults: begun_by(time?) };
+        (early.faults.len() < fault_class_starts.len()).then_some(early)
+    };
+    let proved = at(
+        Some(failure.signature.clone()),
+        failure.first_sign.into_iter().chain(failure.proved_at()).min(),
+    );
+    proved.into_iter().chain(at(failure.signature.as_stale_read(), failure.violated_by)).collect()
+}
+
+/// Whether any operation succeeded after the final heal of the run in the folder `run`.
+fn still_serves(run: &Path) -> bool {
+    RecordedRun::read(run).is_ok_and(|run| {
+        let healed = run.facts.final_heal.unwrap_or(u64::MAX);
+        run.events.iter().any(|event| event.time > healed && event.kind == EventKind::Ok)
+    })
+}
+
+/// Whether a test command hung: either a final check has no result, or another command timed out
+/// after the system should have recovered.
+fn has_hung_command(run: &Path) -> bool {
+    RecordedRun::read(run).is_ok_and(|RecordedRun { facts, events, .. }| {
+        let due = facts.final_heal.unwrap_or(u64::MAX).saturating_add(facts.recovery_limit);
+        let mut unanswered = events
+            .iter()
+            .filter(|it| it.kind == EventKind::Info && it.f != record::commands::ASSERT);
+        unanswered.any(|it| {
+            it.time > due && !facts.interrupted || it.value.as_str().is_some_and(is_final_check)
+        })
+    })
+}
+
+/// The harness errors and the undecided checks in `results`, each classified by whether a retry can
+/// replace the run.
+fn inconclusive_checks(results: &Results) -> Vec<InconclusiveCheck> {
+    let of_check = |check: &Check| {
+        let is_checker = is_history_check(&check.name) || check.name == ASSERTIONS;
+        let workload = report::combined::workload_of(check);
+        let is_idle = |other: &Check| {
+            other.name == EXERCISED
+                && other.verdict == Verdict::Unknown
+                && report::combined::workload_of(other) == workload
+        };
+        let has_searched = check.partitions.as_ref().is_some_and(|counts| counts.unknown > 0);
+        let had_nothing = check.is_vacuous() || !has_searched && results.checks.iter().any(is_idle);
+        let kind = match check.verdict {
+            // The checker has found a failure, but has not finished its search for others.
+            Verdict::Invalid if is_checker && check.reason.is_some() => InconclusiveKind::Undecided,
+            // Every key has lost a write, so a run with that accepted loss has checked nothing.
+            Verdict::Invalid if check.name == DURABILITY && check.reason.is_some() => {
+                InconclusiveKind::NothingTested
+            }
+            Verdict::Valid | Verdict::Invalid => return None,
+            // A check that never got its turn has seen nothing. The reason is a failure of its own.
+            Verdict::Unknown if check.summary == NOT_CHECKED => InconclusiveKind::NothingTested,
+            Verdict::Unknown if is_checker && !had_nothing => InconclusiveKind::Undecided,
+            // The service that has ended may have crashed, and a node may have crashed by itself.
+            Verdict::Unknown if [ENDS, CRASH].contains(&check.name.as_str()) => {
+                InconclusiveKind::Undecided
+            }
+            // Another run cannot show that this cluster had formed, or would have recovered.
+            Verdict::Unknown if [CLUSTER, STARVED].contains(&check.name.as_str()) => {
+                InconclusiveKind::Undecided
+            }
+            // A stopped run does not wait for final reads that fail.
+            Verdict::Unknown if check.name == "final-reads" && results.facts.interrupted => {
+                InconclusiveKind::Undecided
+            }
+            Verdict::Unknown => InconclusiveKind::NothingTested,
+        };
+        let reason = check.reason.as_ref().unwrap_or(&check.summary).clone();
+        Some(InconclusiveCheck {
+            workload: workload.map(str::to_owned),
+            ..InconclusiveCheck::new(kind, &check.name, reason)
+        })
+    };
+    let of_harness = results.facts.harness_failures.iter().map(|reason| {
+        InconclusiveCheck::new(InconclusiveKind::NothingTested, HARNESS, reason.clone())
+    });
+    of_harness.chain(results.checks.iter().filter_map(of_check)).collect()
+}
+
+fn conditions(
+    run: &Path,
+    info: &RunInfo,
+    faults: &[FaultRecord],
+    results: Option<&Results>,
+) -> RunConditions {
+    let description = &info.options[DESCRIPTION];
+    let begun = faults.iter().filter(|fault| fault.installed_time.is_some());
+    let kinds = BTreeSet::from_iter(begun.map(|fault| fault.kind.clone()));
+    // Earlier releases recorded only the settings that were given.
+    let settings =
+        description[SETTINGS].as_str().or(info.options[SETTINGS].as_str()).unwrap_or_default();
+    let settings = settings.split(',').map(str::trim).filter(|setting| !setting.is_empty());
+    let options = RunSpec::from_run(run).map(|spec| unusual_options(&spec)).unwrap_or_default();
+    let operations = results.iter().flat_map(|results| &results.operations);
+    RunConditions {
+        system: description["name"].as_str().unwrap_or(&info.system).to_owned(),
+        nodes: info.options["nodes"].as_u64().and_then(|nodes| nodes.try_into().ok()),
+        had: FaultsAndSettings {
+            faults: kinds.iter().filter_map(|kind| FaultClass::of(kind)).collect(),
+            settings: settings.map(str::to_owned).chain(options).collect(),
+        },
+        faults: kinds,
+        workloads: combined::parts(&info.workload).map(str::to_owned).collect(),
+        operations: operations.map(|counts| counts.f.clone()).collect(),
+    }
+}
+
+/// A [`RunSpec`] in which each of the [`SYSTEM_OPTIONS`] has its usual value.
+pub fn usual_options() -> RunSpec {
+    RunSpec::default().disk_model(platform::disk::DiskModel::default())
+}
+
+/// The [`SYSTEM_OPTIONS`] whose value in `spec` is not the usual one, such as `--fsync=off`.
+/// `--setup` is listed without a value, because every seed draws another setup.
+pub fn unusual_options(spec: &RunSpec) -> Vec<String> {
+    let usual = usual_options();
+    let unusual = |name: &&str| {
+        let value = spec.text(name).filter(|value| Some(value) != usual.text(name).as_ref())?;
+        Some(if *name == "setup" { "--setup".to_owned() } else { format!("--{name}={value}") })
+    };
+    SYSTEM_OPTIONS.iter().filter_map(unusual).collect()
+}

@@ -1,0 +1,219 @@
+//! Detects the failures of one run: turns its invalid checks and the crashes of its nodes into a
+//! flat list of [`Failure`]s, which is stored as `failures.json`.
+//!
+//! ```text
+//! nodes: crashes, recovery, start ──> node-failures.json ──┐
+//! checks of the history ── wrong_data ─────────────────────┼──> failures.json ──> Evidence
+//! assertions, test commands, other checks ─────────────────┘
+//! ```
+//!
+//! | file | job |
+//! |---|---|
+//! | `mod.rs` | builds, writes and reads the list |
+//! | `wrong_data.rs` | tells lost writes, stale reads and other wrong data apart |
+//! | `causes.rs` | links exits and failed recoveries to the crash that caused them |
+//! | `stale_reads.rs` | decides whether stale reads alone explain an invalid history |
+//! | `unwritten.rs` | finds reads of values that no client wrote |
+//! | `first_violation.rs` | finds the faults that began too late to have caused a violation |
+//! | `evidence.rs` | adds the inconclusive checks and the conditions of the run |
+//! | `released.rs` | reconstructs the failures of nodes for runs of earlier releases |
+
+pub mod causes;
+pub mod evidence;
+mod first_violation;
+mod released;
+mod stale_reads;
+mod unwritten;
+mod wrong_data;
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Duration;
+
+use check::promise;
+use platform::output::one_line;
+use report::exit_code::Exit;
+use report::numbers::RecoveryOutcome;
+use report::recorded_run::{self, RecordedRun};
+use report::results::Results;
+use report::{combined, files, node_log};
+use workloads::checker::isolation::level_allows;
+use workloads::checker::{Check, Verdict};
+use workloads::history::EventKind;
+
+pub(crate) use self::first_violation::fault_class_starts;
+
+use super::logs::crashes::OF_NODES;
+use super::logs::node_logs;
+use super::phases::test_commands;
+use crate::failure::{
+    AGREEMENT, AGREEMENT_PREFIX, ASSERTIONS, COMMANDS, CRASH, DURABILITY, Failure,
+    IMPOSSIBLE_RESULT, RECOVERY, SPIN, START, Signature, TERMS, VANISHED_WRITE, is_history_check,
+    title,
+};
+use crate::run::phases::terms;
+
+const FILE: &str = "failures.json";
+const LINEARIZABLE: &str = "linearizable";
+/// Time limit for checking a modified copy of an invalid history, to classify its failure.
+const TIME_MAX: Duration = Duration::from_secs(30);
+const MEMORY_MAX: usize = 1 << 30;
+
+/// Writes `failures.json` into the folder `run`, whose checks have just given `results`.
+pub fn write(run: &Path, results: &Results) -> Result<(), files::WriteError> {
+    files::write_json(&run.join(FILE), &list(run, results))
+}
+
+/// Reads the failures of the run in the folder `run`. Without a `failures.json`, as in runs of
+/// earlier releases, the failures are derived from the other files.
+pub fn read(run: &Path) -> Vec<Failure> {
+    let listed = || Some(list(run, &recorded_run::results(run).ok()?));
+    read_file(&run.join(FILE))
+        .or_else(listed)
+        .or_else(|| read_file(&run.join(OF_NODES)))
+        .unwrap_or_default()
+}
+
+/// The first failure of the run in the folder `run` that matches `wanted`.
+pub fn find(run: &Path, wanted: &Signature) -> Option<Failure> {
+    read(run).into_iter().find(|failure| wanted.names(&failure.signature))
+}
+
+/// The lines of a run's summary that name each kind of wrong data, losses first. The checks alone do not
+/// tell a lost write from a stale read.
+pub(super) fn describe_wrong_data(run: &Path) -> String {
+    let mut failures = read(run);
+    failures.retain(|it| it.signature.anomaly.is_some());
+    failures.sort_by_key(|it| !it.signature.is_loss());
+    let faults = recorded_run::faults(run).unwrap_or_default();
+    let labels = ["found"].into_iter().chain(std::iter::repeat(""));
+    let line = |(label, failure)| format!("{label:12}{}\n", one_line(&title::of(failure, &faults)));
+    labels.zip(&failures).map(line).collect()
+}
+
+pub fn has_not_started(run: &Path) -> bool {
+    read(run).iter().any(|failure| failure.signature.check == START)
+}
+
+fn read_file(path: &Path) -> Option<Vec<Failure>> {
+    serde_json::from_slice(&std::fs::read(path).ok()?).ok()
+}
+
+/// Derives the failures of a run from its `results`, one per signature. Every invalid check gives
+/// at least one failure, and so does a failed recovery.
+fn list(folder: &Path, results: &Results) -> Vec<Failure> {
+    if !matches!(results.exit(), Exit::Invalid | Exit::NotRecovered) {
+        return Vec::new();
+    }
+    let mut invalid =
+        Vec::from_iter(results.checks.iter().filter(|check| check.verdict == Verdict::Invalid));
+    let mut all = Vec::new();
+    if let Ok(run) = RecordedRun::read(folder) {
+        for part in promise::parts_of_run(folder, &run.info).unwrap_or_default() {
+            let own = Vec::from_iter(invalid.extract_if(.., |check| {
+                (is_history_check(&check.name) || check.name == DURABILITY)
+                    && combined::workload_of(check) == part.label()
+            }));
+            if own.is_empty() {
+                continue;
+            }
+            let events = part.clients.events(&run.events);
+            all.extend(wrong_data::classify(&own, &part, &events, &run));
+        }
+        if invalid.iter().any(|check| check.name == COMMANDS) {
+            all.extend(test_commands::failures(&run.events));
+        }
+    }
+    all.extend(of_nodes(folder, results));
+    invalid.retain(|check| {
+        ![COMMANDS, CRASH, SPIN].contains(&check.name.as_str())
+            || all.iter().all(|failure| failure.signature.check != check.name)
+    });
+    all.extend(invalid.into_iter().flat_map(|check| of_check(check, combined::workload_of(check))));
+    if let Some(failure) = all.iter_mut().find(|failure| failure.signature.check == TERMS) {
+        failure.span = terms::count(&results.facts.roles).err().map(|conflict| conflict.span);
+    }
+    causes::without_duplicates(all)
+}
+
+/// Splits an invalid `check` into failures: one per kind of anomaly, or one per failed assertion.
+fn of_check(check: &Check, workload: Option<&str>) -> Vec<Failure> {
+    if let Some(rule) = check.name.strip_prefix(AGREEMENT_PREFIX) {
+        let signature = Signature { name: Some(rule.to_owned()), ..Signature::of_check(AGREEMENT) };
+        let failure = Failure::shown_by(signature, check.clone());
+        return vec![Failure { first_sign: failure.span.as_ref().map(|it| it.end), ..failure }];
+    }
+    let mut examples = Vec::from_iter(&check.anomalies);
+    if examples.iter().any(|anomaly| !level_allows(&check.name, &anomaly.kind)) {
+        examples.retain(|anomaly| !level_allows(&check.name, &anomaly.kind));
+    }
+    if examples.is_empty() {
+        return vec![failure(
+            check,
+            workload,
+            (check.name == LINEARIZABLE).then_some(IMPOSSIBLE_RESULT),
+        )];
+    }
+    let mut seen = BTreeSet::new();
+    examples.retain(|anomaly| seen.insert(&anomaly.kind));
+    let of_example = |anomaly: &workloads::checker::Anomaly| {
+        let alone = Check { anomalies: vec![anomaly.clone()], ..check.clone() };
+        // The checker shows the losses of acknowledged elements first.
+        let has_vanished = anomaly.kind == "lost-element"
+            && anomaly.operations.iter().any(|it| it.f == "add" && it.outcome == EventKind::Info);
+        let kind = if has_vanished { VANISHED_WRITE } else { &anomaly.kind };
+        let mut failure = failure(&alone, workload, Some(kind));
+        if check.name == ASSERTIONS {
+            failure.signature.name = failure.signature.anomaly.take();
+            failure.check.summary.clone_from(anomaly.explanation.first().unwrap_or(&anomaly.kind));
+        }
+        failure
+    };
+    examples.into_iter().map(of_example).collect()
+}
+
+fn failure(check: &Check, workload: Option<&str>, anomaly: Option<&str>) -> Failure {
+    let signature = Signature {
+        workload: workload.map(str::to_owned),
+        anomaly: anomaly.map(str::to_owned),
+        ..Signature::of_check(&check.name)
+    };
+    Failure::shown_by(
+        signature,
+        Check { summary: combined::plain_summary(check).to_owned(), ..check.clone() },
+    )
+}
+
+/// The crashes, endless loops, failed starts and failed recoveries of the run in `folder`.
+fn of_nodes(folder: &Path, results: &Results) -> Vec<Failure> {
+    let facts = &results.facts;
+    let mut all =
+        read_file(&folder.join(OF_NODES)).unwrap_or_else(|| released::of_nodes(folder, facts));
+    // A failure of the harness may be why the cluster is down.
+    if results.recovery.outcome != RecoveryOutcome::NotRecovered
+        || !facts.harness_failures.is_empty()
+    {
+        all.retain(|failure| failure.signature.check != RECOVERY);
+    } else if all.iter().all(|failure| failure.signature.check != RECOVERY) {
+        all.push(Failure::unrecovered(
+            None,
+            "within the limit",
+            None,
+            results.recovery.summary.clone(),
+        ));
+    }
+    causes::link_to_crashes(
+        &mut all,
+        recorded_run::info(folder).map_or(u16::MAX, |info| info.nodes),
+    );
+    if all.iter().any(|failure| failure.log_offset.is_some()) {
+        let lines = node_log::of_run(folder, facts);
+        for failure in all.iter_mut().filter(|failure| failure.log_offset.is_some()) {
+            let node = failure.node.map(|node| node.to_string());
+            let mut own = lines.iter().filter(|line| Some(&line.node) == node.as_ref());
+            let quoted = own.find(|line| node_logs::quotes(failure.sentence(), &line.text));
+            failure.span = quoted.map(|line| line.time..line.time);
+        }
+    }
+    all
+}

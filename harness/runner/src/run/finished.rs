@@ -1,0 +1,92 @@
+//! The result of a run.
+
+use std::path::{Path, PathBuf};
+
+use check::budget::CheckBudget;
+use check::promise;
+use report::analysis::{self, Judged};
+use report::exit_code::{self, Tally};
+use report::figures::{Figures, Recording};
+use report::recorded_run::RecordedRun;
+use report::results::Results;
+use report::{files, recorded_run, terminal};
+use workloads::checker::Check;
+
+use super::{detection, judging};
+
+/// A run that has a verdict.
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
+#[non_exhaustive]
+pub struct Finished {
+    /// The exit code of the command line.
+    pub exit_code: i32,
+    /// The verdict and the checks, as in `results.json`. For latency and availability, use [`Finished::figures`].
+    pub results: Results,
+    /// The folder with the history, the logs and `report.html`.
+    pub folder: PathBuf,
+}
+
+impl Finished {
+    /// Passes if every check is valid and the system recovered.
+    ///
+    /// # Panics
+    /// Otherwise, also if the run proves nothing, with its summary and the path of its report.
+    #[track_caller]
+    pub fn assert_valid(&self) {
+        assert!(self.exit_code == exit_code::VALID, "the run is not valid\n{}", self.summary());
+    }
+
+    /// Latency, availability, failover and recovery, as the command line prints them. They are read from
+    /// the folder, so there are none once it is removed.
+    pub fn figures(&self) -> Option<Figures> {
+        recorded_run::figures(&self.folder).ok().flatten()
+    }
+
+    /// One check for each entry of `failures.json`, with a sentence and an example of that failure alone.
+    pub fn failures(&self) -> Vec<Check> {
+        detection::read(&self.folder).into_iter().map(|failure| failure.check).collect()
+    }
+
+    /// The summary that the command line prints.
+    pub fn summary(&self) -> String {
+        let report = self.folder.join("report.html").display().to_string();
+        match recorded_run::info(&self.folder) {
+            Ok(info) => {
+                let faults = recorded_run::faults(&self.folder).unwrap_or_default();
+                terminal::summary_with_figures(
+                    &info,
+                    &self.results,
+                    &faults,
+                    self.figures().as_ref(),
+                    &report,
+                )
+            }
+            Err(error) => format!("exit code {}; {error}", self.exit_code),
+        }
+    }
+}
+
+/// The tally of a run that may have been stopped before it recorded anything.
+pub fn tally_of(finished: Option<&Finished>) -> Tally {
+    let mut tally = Tally::planned(1);
+    tally.extend(finished.map(|finished| finished.results.exit()));
+    tally
+}
+
+/// Judges the run in this folder by its files, and writes its report.
+pub fn judge_recorded<'a>(
+    folder: &Path,
+    run: &'a RecordedRun,
+) -> anyhow::Result<Judged<'a>> {
+    let parts = promise::parts_of_run(folder, &run.info)?;
+    let budget = CheckBudget::start(std::time::Duration::from_secs(60), 2 << 30);
+    let effects = report::effects::RunEffects::of_run(&run.info);
+    let mut checks =
+        judging::checks(&parts, &effects, &run.events, &run.faults, &run.facts, &budget);
+    checks.extend(recorded_run::node_checks(folder)?);
+    let recording = Recording::new(&run.info, &run.facts, &run.events, &run.faults);
+    let judged = analysis::judge(Some(folder), recording, checks);
+    files::write_judged(folder, &judged)?;
+    detection::write(folder, &judged.results)?;
+    Ok(judged)
+}

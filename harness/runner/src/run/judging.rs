@@ -1,0 +1,97 @@
+//! Judges the history of a run by the checkers of its workloads, and by the check `durability`.
+
+pub(crate) mod durability;
+
+use check::promise::{self, Part};
+use nemesis::record::FaultRecord;
+use report::checklist::{self, NOT_CHECKED};
+use report::effects::RunEffects;
+use report::results::RunFacts;
+use workloads::checker::{Budget, Check, Verdict};
+use workloads::history::{Event, EventKind};
+
+use self::durability::Durability;
+use super::phases::exercised;
+use super::visibility::Visibility;
+
+/// The checks of each workload, on its own operations.
+pub fn checks(
+    parts: &[Part],
+    effects: &RunEffects,
+    events: &[Event],
+    faults: &[FaultRecord],
+    facts: &RunFacts,
+    budget: &dyn Budget,
+) -> Vec<Check> {
+    let mut all = Vec::new();
+    for part in parts {
+        let events = part.clients.events(events);
+        let mut checks = promise::checks(part.workload, part.promise, &events, budget);
+        if events.iter().all(|event| event.kind != EventKind::Ok) {
+            // Every property holds for operations that all failed.
+            for check in checks.iter_mut().filter(|check| check.verdict == Verdict::Valid) {
+                *check = checklist::unknown(&check.name, NOT_CHECKED, "no operation succeeded");
+            }
+        }
+        let effects = effects.of(part.workload.name);
+        exercised::tighten(&mut checks, part.workload, effects, &events, faults, facts);
+        if durability::applies_to(part.workload)
+            && let Some(visibility) = Visibility::of(part, &events)
+        {
+            checks.push(Durability::of(&visibility, &events, faults, facts).check());
+        }
+        if parts.len() > 1 {
+            checks.extend(exercised::beside_others(&events, faults, facts));
+        }
+        all.extend(checks.into_iter().map(|check| part.labelled(check)));
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use check::budget::CheckBudget;
+    use report::combined::workload_of;
+    use report::fixtures;
+    use workloads::checker::Verdict;
+    use workloads::history::{EventKind, Process, Value};
+
+    use super::*;
+    use crate::run::RunSpec;
+    use crate::run::prepare::resolved::ResolvedRun;
+
+    #[test]
+    fn the_successes_of_one_workload_are_no_evidence_for_another() {
+        let spec = RunSpec::default().workload("counter+set").keys(1);
+        let parts = ResolvedRun::resolve(spec).unwrap().parts;
+        let mut events = Vec::new();
+        for (process, outcome) in [(0, EventKind::Ok), (5, EventKind::Fail)] {
+            for f in ["add", "read"] {
+                for kind in [EventKind::Invoke, outcome] {
+                    events.push(Event {
+                        index: events.len() as u64,
+                        time: events.len() as u64,
+                        scheduled: None,
+                        process: Process::Client(process),
+                        kind,
+                        f: f.into(),
+                        key: Some(process.into()),
+                        value: Value::from(1),
+                        error: None,
+                        node: None,
+                    });
+                }
+            }
+        }
+        let budget = CheckBudget::start(Duration::from_secs(60), 2 << 30);
+        let facts = RunFacts { final_heal: Some(0), recovery: Some(0), ..fixtures::facts() };
+        let checks = checks(&parts, &RunEffects::default(), &events, &[], &facts, &budget);
+        let worst = |name| {
+            let own = checks.iter().filter(|check| workload_of(check) == Some(name));
+            own.map(|check| check.verdict).max()
+        };
+        assert_eq!(["counter", "set"].map(worst), [Verdict::Valid, Verdict::Unknown].map(Some));
+    }
+}

@@ -1,0 +1,515 @@
+//! One run, from start to report:
+//!
+//! 1. create the run's folder and `run.json`, and start the nodes;
+//! 2. main phase: operations and faults, recorded as they happen;
+//! 3. heal all faults, and wait until the system has recovered;
+//! 4. run the last operations, and stop the nodes;
+//! 5. judge the history, and write the report.
+//!
+//! After phase 1 every recorded history is judged and reported, whatever fails.
+//!
+//! ```text
+//! spec ──> prepare ──> process ──> nodes ──> phases ─┬─ load ──> history.jsonl ──> crate `check`
+//!                         └─> sealed_world           └─ watchers, logs             └─> crate `report`
+//! ```
+//!
+//! `records` has the folders of runs. Nothing here knows of several runs: that is `campaign`.
+
+pub mod combined;
+pub mod detection;
+mod fail_fast;
+mod finished;
+pub mod judging;
+pub mod load;
+pub mod logs;
+pub mod nodes;
+pub mod phases;
+pub mod prepare;
+pub mod process;
+pub mod read_only;
+pub mod records;
+pub mod sealed_world;
+pub mod spec;
+mod visibility;
+pub mod watchers;
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use check::budget::CheckBudget;
+use check::promise;
+use futures_util::future::OptionFuture;
+use nemesis::fault::Requirement;
+use platform::disk::Disks;
+use platform::namespaces::Entered;
+use platform::{NodeId, Platform, output};
+use record::program;
+use report::analysis::Judged;
+use report::effects::EFFECTS;
+use report::exit_code::{Exit, Tally};
+use report::figures::Recording;
+use report::files::{self, WriteError};
+use report::results::{DESCRIPTION, FORMAT, LIMITS, REMARKS, RunInfo, SERVICES};
+use report::{analysis, checklist, recorded_run, terminal};
+use systems::seed::stream;
+use systems::setup::processes;
+use systems::{System, SystemOptions};
+use workloads::checker::Check;
+
+use self::nodes::cluster::{Cluster, ClusterError};
+pub use self::spec::World;
+
+pub use self::finished::Finished;
+pub use self::finished::{judge_recorded, tally_of};
+use self::load::runner::RunnerError;
+pub(crate) use self::phases::recording::Recorded;
+pub use self::phases::recording::{Setting, record};
+use self::prepare::resolved::ResolvedRun;
+use self::prepare::{upgrade, warnings};
+use self::process::progress::ProgressPrinter;
+use self::process::stop::Stop;
+use self::records::live_run::LiveRun;
+use self::records::run_folder::{RunFolder, RunFolderError};
+use self::records::{cut_off, own_files, recorded_images, recorded_variables};
+pub use self::spec::RunSpec;
+use crate::scenario::{self, Scenario};
+
+/// The platform of a run, and the reason for the choice.
+pub struct ChosenPlatform {
+    /// The platform.
+    pub platform: Arc<dyn Platform>,
+    /// The reason, for the report.
+    pub why: String,
+    /// The namespaces that this process entered, if any.
+    pub namespaces: Option<Entered>,
+}
+
+/// The run could not be made, or its report could not be written.
+#[derive(Debug, thiserror::Error)]
+pub enum RunError {
+    /// The results folder could not be created.
+    #[error(transparent)]
+    Store(#[from] RunFolderError),
+    /// The nodes could not be started.
+    #[error(transparent)]
+    Cluster(#[from] ClusterError),
+    /// A report file could not be written.
+    #[error(transparent)]
+    Write(#[from] WriteError),
+    /// Writing the history failed, or a worker or the nemesis did.
+    #[error(transparent)]
+    Runner(#[from] RunnerError),
+    /// The thread of the nemesis or the signal handlers could not be started.
+    #[error("cannot prepare the run: {0}")]
+    Prepare(#[from] std::io::Error),
+}
+
+/// The entry of [`DESCRIPTION`] with all settings of a run, defaults included.
+pub const SETTINGS: &str = "settings";
+/// Time for removing the data of a run from a cluster that the harness does not run.
+const RELEASE_LIMIT: Duration = Duration::from_secs(60);
+
+/// Makes one run in the real world; none if it was stopped before its nodes served.
+pub async fn make(
+    options: ResolvedRun,
+
+    chosen: ChosenPlatform,
+) -> Result<Option<Finished>, RunError> {
+    let stop = Stop::listen()?;
+    let (run_folder, info) = begin(&options, &chosen.why, chosen.platform.notes())?;
+    let progress = ProgressPrinter::new(options.is_silent(), options.spec.time_limit);
+    progress.header(&info);
+    let Some((recorded, cluster)) = operate(&options, &chosen, &run_folder, progress, stop).await?
+    else {
+        return Ok(None);
+    };
+    let finished = conclude(&options, &info, recorded, &run_folder).await;
+    if finished.results.exit() == Exit::Valid && !options.spec.keep_data {
+        cluster.remove_data();
+    }
+    own_files::record_run(&finished.folder);
+    Ok(Some(finished))
+}
+
+/// Phase 1 without the nodes: creates the folder of the run, and describes the run in it.
+pub fn begin(
+    options: &ResolvedRun,
+
+    platform: &str,
+    platform_notes: Vec<String>,
+) -> Result<(RunFolder, RunInfo), RunError> {
+    let spec = &options.spec;
+    let started = jiff::Timestamp::now();
+    let group = format!("{}-{}", options.workload_names(), options.fault_names());
+    let time = started.strftime("%Y%m%dT%H%M%SZ").to_string();
+    let run_folder = RunFolder::create(&spec.out, &group, &time, options.seed)?;
+    if let Err(error) = records::run_folder::link_latest(run_folder.root(), &run_folder.path()) {
+        // Only `exec` and `check` on the current run need the record.
+        tracing::warn!("{error:#}");
+    }
+    let mut info = run_info(options, platform, platform_notes, &run_folder, started);
+    if options.needs(Requirement::Disk) {
+        info.options["disk_model"] = spec.disk_model.unwrap_or_default().to_string().into();
+    }
+    files::write_run(&run_folder.path(), &info)?;
+    recorded_variables::record(&run_folder.path(), &options.description())?;
+    combined::keep_own_workloads(&run_folder.path(), &options.parts)?;
+    let kept = scenario::of_run(&info.options, options.seed);
+    let about = match spec.world {
+        World::Real => format!("The faults of {}.", info.run),
+        // The harness inside reads the file, so the name of the run would be an input of the world.
+        World::Sealed => "The faults of a simulated run.".to_owned(),
+    };
+    Scenario::new(about, kept, scenario::steps(&options.plan))
+        .write(&run_folder.file(scenario::FILE))?;
+    Ok((run_folder, info))
+}
+
+/// The system of a run, and its cluster, which is not started yet.
+pub fn assemble(
+    options: &ResolvedRun,
+
+    chosen: &ChosenPlatform,
+    run_folder: &RunFolder,
+) -> std::io::Result<(Arc<dyn System>, Arc<Cluster>)> {
+    let spec = &options.spec;
+    if chosen.namespaces.is_some() {
+        platform::machine::link_run(&run_folder.path())?;
+    }
+    let system: Arc<dyn System> = Arc::from((options.system.build)(SystemOptions {
+        cluster: run_folder.name().to_owned(),
+        storage: spec.storage,
+        fsync: spec.fsync,
+        read_mode: spec.read_mode,
+        shards: spec.shards,
+        snapshot_entries: spec.snapshot_entries,
+        setup: options.setup.clone(),
+        bug: spec.bug.clone(),
+        workload: options.first().workload.name,
+        settings: options.settings.clone(),
+        adapter: options.adapter.clone(),
+        seed: stream(options.seed, "system"),
+        folder: Some(run_folder.path()),
+    }));
+    let cluster = Cluster::new(
+        chosen.platform.clone(),
+        system.clone(),
+        spec.nodes,
+        run_folder.file("nodes"),
+        tokio::runtime::Handle::current(),
+    );
+    let disks = if options.has_disks() {
+        disks(chosen, cluster.nodes(), &run_folder.file("nodes"))
+    } else {
+        Disks::none("this run has no disks that can fail")
+    };
+    disks.set_model(spec.disk_model.unwrap_or_default()).map_err(std::io::Error::other)?;
+    let moved = options.setup.as_ref().is_some_and(|setup| setup.get(&processes::MOVED) > 0);
+    let cluster = cluster.with_services(options.description().services(spec.nodes));
+    let mut cluster = cluster.with_positions_of(system.clone());
+    cluster.may_have_single_copies = options.adapter.is_some();
+    let programs =
+        upgrade::programs(spec, &options.description()).map_err(std::io::Error::other)?;
+    let cluster = Arc::new(cluster.on_disks(disks).moved(moved).with_programs(programs));
+    Ok((system, cluster))
+}
+
+/// Starts the nodes, and makes phases 2 to 4. Returns the recorded data, which are also in the
+/// folder of the run; none if the run was stopped before the nodes served.
+pub(crate) async fn operate(
+    options: &ResolvedRun,
+
+    chosen: &ChosenPlatform,
+    run_folder: &RunFolder,
+    progress: ProgressPrinter,
+    mut stop: Stop,
+) -> Result<Option<(Recorded, Arc<Cluster>)>, RunError> {
+    let spec = &options.spec;
+    let (system, cluster) = assemble(options, chosen, run_folder)?;
+    if !spec.is_sealed() {
+        cluster.keep_notes(run_folder.file(cut_off::NOTES));
+    }
+    let started = tokio::select! {
+        started = cluster.start() => started,
+        () = stop.wait() => {
+            release(options, &system, &cluster).await;
+            cluster.stop();
+            output::note("stopped before the cluster was ready: nothing was recorded");
+            return Ok(None);
+        }
+    };
+    process::overtime::end();
+    if let Err(error) = started {
+        let limits = resources::limits::check_files();
+        resources::limits::hard_limit_warning().inspect(|warning| output::note(warning));
+        release(options, &system, &cluster).await;
+        cluster.stop();
+        limits.map_err(|limit| std::io::Error::other(format!("{limit}\n{error}")))?;
+        logs::crashes::write_of_nodes(
+            &run_folder.path(),
+            cluster.start_failure(&error).as_slice(),
+        )?;
+        return Err(error.into());
+    }
+    let live_run = announce(chosen, run_folder, &cluster)?;
+    let setting = Setting { options, chosen, run_folder };
+    let (stop_watch, watch_stopped) = tokio::sync::oneshot::channel();
+    let watch = (!spec.is_sealed()).then(|| tokio::spawn(cluster.clone().watch(watch_stopped)));
+    let mut recorded = record(setting, &system, &cluster, progress, stop.clone()).await;
+    drop(stop_watch);
+    let was_disk_full = matches!(OptionFuture::from(watch).await, Some(Ok(true)));
+    if let Ok(recorded) = &mut recorded {
+        let full = "the disk with the results was full during the run";
+        recorded.facts.harness_failures.extend(was_disk_full.then(|| full.to_owned()));
+    }
+    if spec.hold && recorded.is_ok() && !stop.requested() {
+        output::note(&format!(
+            "the nodes keep running until Ctrl-C; to reach them, try: {} exec {} -- server ctl status",
+            program::command(),
+            relative(run_folder.path())
+        ));
+        stop.wait().await;
+    }
+    drop(live_run);
+    release(options, &system, &cluster).await;
+    let crashes = tokio::task::spawn_blocking({
+        let cluster = cluster.clone();
+        move || cluster.stop_with_failures()
+    })
+    .await
+    .unwrap_or_else(|_| {
+        vec![logs::crashes::reported("the harness panicked while it stopped the nodes".to_owned())]
+    });
+    let mut recorded = recorded?;
+    recorded.facts.harness_failures.extend(system.flush_assertions().err());
+    recorded.facts.node_findings.extend(crate::failure::sentences(&crashes));
+    recorded.node_failures.extend(crashes);
+    let is_down = recorded.facts.final_heal.is_some() && recorded.facts.recovery.is_none();
+    if is_down || !recorded.node_failures.is_empty() {
+        resources::limits::hard_limit_warning().inspect(|warning| output::note(warning));
+    }
+    if let Err(error) = resources::limits::check_files() {
+        // A lack of files in the harness reaches the nodes through their disks.
+        recorded.node_failures.clear();
+        if let Some(crash) = std::mem::take(&mut recorded.facts.node_findings).pop() {
+            let reason = "the harness was short of files, which may be the cause";
+            recorded.node_checks.push(checklist::unknown(checklist::CRASH, crash, reason));
+        }
+        recorded.facts.harness_failures.insert(0, error.to_string());
+    }
+    logs::crashes::write_of_nodes(&run_folder.path(), &recorded.node_failures)?;
+    if !recorded.node_checks.is_empty() {
+        files::write_json(&run_folder.file(recorded_run::NODE_CHECKS), &recorded.node_checks)?;
+    }
+    // This file comes last, because it marks the run as complete.
+    files::write_json(&run_folder.file("facts.json"), &recorded.facts)?;
+    if !spec.is_sealed() {
+        // Notes that stay are never read.
+        let _ = std::fs::remove_file(run_folder.file(cut_off::NOTES));
+    }
+    Ok(Some((recorded, cluster)))
+}
+
+/// Phase 5: judges the recorded data, and writes and prints the report.
+async fn conclude(
+    options: &ResolvedRun,
+    info: &RunInfo,
+    mut recorded: Recorded,
+    run_folder: &RunFolder,
+) -> Finished {
+    let judged = judge(options, info, &mut recorded, &run_folder.path()).await;
+    publish(options, judged, run_folder)
+}
+
+/// Writes and prints the results.
+fn publish(options: &ResolvedRun, mut judged: Judged<'_>, run_folder: &RunFolder) -> Finished {
+    let folder = run_folder.path();
+    if let Err(error) = files::write_judged(&folder, &judged)
+        .and_then(|_| detection::write(&folder, &judged.results))
+    {
+        let reason = output::chain(&error);
+        output::note(&format!("error: {reason}"));
+        let results = &mut judged.results;
+        results.facts.harness_failures.push(reason);
+        let tally: Tally = [results.exit(), Exit::HarnessFailure].into_iter().collect();
+        results.exit_code = tally.exit_code();
+    }
+    print_results(options, &judged, run_folder);
+    let results = judged.results;
+    Finished { exit_code: results.exit_code, results, folder: run_folder.path() }
+}
+
+/// Removes the data of the run from a cluster that the harness does not run.
+pub async fn release(options: &ResolvedRun, system: &Arc<dyn System>, cluster: &Cluster) {
+    if options.adapter.as_ref().is_none_or(|adapter| adapter.external.is_none()) {
+        return;
+    }
+    let released = system.release(&cluster.addresses());
+    let reason = match tokio::time::timeout(RELEASE_LIMIT, released).await {
+        Ok(Ok(())) => return,
+        Ok(Err(reason)) => reason,
+        Err(_) => format!("the data of the run was not removed within {RELEASE_LIMIT:?}"),
+    };
+    output::note(&format!("warning: {reason}"));
+}
+
+/// Creates disks that can fail, if this machine supports them.
+fn disks(chosen: &ChosenPlatform, nodes: &[NodeId], root: &Path) -> Disks {
+    let created = match (chosen.platform.disks(nodes, root), &chosen.namespaces) {
+        (Some(created), _) => created,
+        (None, Some(_)) => Disks::new(nodes, root),
+        (None, None) => Ok(Disks::none("this platform has no private mounts")),
+    };
+    let disks = created.unwrap_or_else(|error| Disks::none(error.to_string()));
+    if let Some(why) = disks.missing() {
+        output::note(&format!(
+            "disk faults will be skipped: {why}\nhint: `{} doctor` shows how to enable them",
+            program::command()
+        ));
+    }
+    disks
+}
+
+/// Tells other processes how to reach the nodes.
+fn announce(
+    chosen: &ChosenPlatform,
+    run_folder: &RunFolder,
+    cluster: &Cluster,
+) -> Result<LiveRun, WriteError> {
+    let own = i32::try_from(std::process::id()).unwrap_or(0);
+    let pid = chosen.namespaces.map_or(own, |entered| entered.outside_pid);
+    let address = |node: &NodeId| (node.to_string(), cluster.address(*node).to_string());
+    let nodes = cluster.nodes().iter().map(address).collect();
+    LiveRun::announce(&run_folder.path(), pid, chosen.namespaces.is_some(), nodes)
+}
+
+/// Phase 5.
+pub async fn judge<'a>(
+    options: &ResolvedRun,
+    info: &'a RunInfo,
+    recorded: &'a mut Recorded,
+    folder: &Path,
+) -> Judged<'a> {
+    let budget =
+        CheckBudget::start(options.spec.check_time_budget, options.spec.check_memory_budget);
+    let parts = options.parts.clone();
+    let effects = options.effects();
+    let events = recorded.events.clone();
+    let faults = recorded.faults.clone();
+    let facts = recorded.facts.clone();
+    let judged = tokio::task::spawn_blocking(move || {
+        judging::checks(&parts, &effects, &events, &faults, &facts, &budget)
+    });
+    let mut checks: Vec<Check> = judged.await.unwrap_or_else(|_| {
+        recorded.facts.harness_failures.push("the checker panicked".to_owned());
+        vec![promise::checker_panicked()]
+    });
+    checks.append(&mut recorded.node_checks);
+    let Recorded { facts, events, faults, .. } = recorded;
+    analysis::judge(Some(folder), Recording::new(info, facts, events, faults), checks)
+}
+
+fn print_results(options: &ResolvedRun, judged: &Judged<'_>, run_folder: &RunFolder) {
+    if options.spec.json {
+        let text = serde_json::to_string_pretty(judged).unwrap_or_default();
+        output::result(&format!("{text}\n"));
+    } else if !options.spec.quiet {
+        let colour = terminal::Colour::for_stream(&std::io::stdout());
+        let path = relative(run_folder.file("report.html"));
+        let summary = terminal::summary_of(judged, &path, colour);
+        let next = next_steps(options, judged.results.exit(), run_folder);
+        let found = detection::describe_wrong_data(&run_folder.path());
+        output::result(&format!("{summary}{found}{next}\n"));
+    }
+}
+
+/// The lines that say what to do about a run that is invalid or unknown.
+fn next_steps(options: &ResolvedRun, exit: Exit, run_folder: &RunFolder) -> String {
+    let command = process::command_line::program();
+    let run = program::quoted(std::ffi::OsStr::new(&relative(run_folder.path())));
+    let why = if options.spec.is_sealed() {
+        format!("{command} why {run}  # find the deciding moment")
+    } else {
+        "with --world simulated a failure repeats exactly, and `why` finds the deciding moment"
+            .to_owned()
+    };
+    match exit {
+        Exit::Invalid => {
+            format!(
+                "next        {command} shrink {run}  # find a smaller scenario\n{:12}{why}\n",
+                ""
+            )
+        }
+        Exit::Unknown => {
+            "next        docs/guides/unknown.md has a remedy for each reason\n".to_owned()
+        }
+        _ => String::new(),
+    }
+}
+
+/// The path relative to the current directory, if it is below.
+pub fn relative(path: impl AsRef<Path>) -> String {
+    let path = path.as_ref();
+    let here = std::env::current_dir().unwrap_or_default();
+    path.strip_prefix(&here).unwrap_or(path).display().to_string()
+}
+
+fn run_info(
+    options: &ResolvedRun,
+    platform: &str,
+    mut platform_notes: Vec<String>,
+    run_folder: &RunFolder,
+    started: jiff::Timestamp,
+) -> RunInfo {
+    let spec = &options.spec;
+    let description = options.description();
+    let mut recorded = spec.recorded();
+    recorded[DESCRIPTION] = serde_json::json!({
+        "name": description.name(),
+        "version": description.version().unwrap_or_default(),
+        "ignores": warnings::ignored(&description),
+    });
+    let settings = options.settings.iter().map(|(name, value)| format!("{name}={value}"));
+    recorded[DESCRIPTION][SETTINGS] = Vec::from_iter(settings).join(",").into();
+    let remarks = description.remarks();
+    platform_notes.extend(remarks.clone());
+    if let Some(legend) = description.legend() {
+        recorded[DESCRIPTION][SERVICES] = legend.into();
+    }
+    if !description.limits().is_empty() {
+        recorded[DESCRIPTION][LIMITS] = description.limits().into();
+    }
+    if !remarks.is_empty() {
+        recorded[DESCRIPTION][REMARKS] = remarks.into();
+    }
+    recorded_images::record(&mut recorded[DESCRIPTION], &mut platform_notes);
+    combined::record(&mut recorded, &options.parts);
+    recorded[EFFECTS] = serde_json::json!(options.effects());
+    RunInfo {
+        format: FORMAT,
+        run: run_folder.name().to_owned(),
+        world: spec.world.to_string(),
+        started: started.strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
+        workload: options.workload_name(),
+        faults: options.promised_faults(),
+        system: options.system.name.to_owned(),
+        nodes: spec.nodes,
+        seed: options.seed,
+        command: process::command_line::command(options.seed),
+        platform: platform.to_owned(),
+        platform_notes,
+        setup: options.setup.as_ref().map(ToString::to_string),
+        bug: spec.bug.clone(),
+        options: recorded,
+        version: crate::host::version(),
+        host: crate::host::facts(&run_folder.path()),
+        checklist: options.checklist(),
+    }
+}
+
+/// A random seed that is short enough to type.
+pub fn random_seed() -> u64 {
+    use std::hash::{BuildHasher, RandomState};
+    RandomState::new().hash_one(0) % 1_000_000_000
+}

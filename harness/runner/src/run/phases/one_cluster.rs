@@ -1,0 +1,404 @@
+//! The check `cluster`: whether the nodes of a user's system have formed one cluster, and share its data.
+//!
+//! A node that never joined still answers its status, and clients that follow the leader never ask it.
+//! A run on such nodes would test fewer servers than it claims. So each node needs evidence, and each step
+//! is tried only for the nodes that still lack it:
+//!
+//! 1. In the history, the node has returned data that the leader has returned too.
+//! 2. After the run, the node returns what the leader returns.
+//! 3. A node that refuses reads has served operations earlier, or has the digest of the leader.
+//! 4. Leaders are killed one after the other, and the nodes that take over return data. A cluster that
+//!    survives the loss of `f` nodes, and in which a single node cannot serve, has `2f + 1` members.
+//!
+//! The reads of steps 2 and 4 are no part of the history, because a follower may rightly lag.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use futures_util::future::join_all;
+use platform::NodeId;
+use report::checklist::{self, CLUSTER};
+use report::operations::pair;
+use report::words;
+use systems::service::Exposure;
+use systems::{Client, System};
+use tokio::time::{sleep, timeout};
+use workloads::checker::{Check, Verdict};
+use workloads::generator::Invocation;
+use workloads::history::{Event, EventKind, Value};
+use workloads::workload::Workload;
+
+use super::replicas;
+use crate::run::nodes::cluster::Cluster;
+use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::process::overtime;
+use crate::run::process::stop::Stop;
+
+/// Number of different reads that are repeated on the nodes. One equal result is enough, because a
+/// write of unknown outcome may still change a key.
+const READS: usize = 3;
+/// Number of reads at the end of the history that are compared.
+const HISTORY_READS: usize = 2_000;
+const POLL: Duration = Duration::from_millis(250);
+/// Time for a client to connect.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
+/// A single node gets twice the time of a failover, and this time, to show that it can serve alone.
+const ALONE_MIN: Duration = Duration::from_secs(1);
+const SUMMARY: &str = "the nodes may not have formed one cluster";
+const JOIN_HINT: &str = "if nodes join the first node, write `wait-for-first = true` in [node]";
+const FAILOVER_HINT: &str = "if the system has no failover, write `failover = false` in [cluster]; \
+                             `replica.digest` is evidence too";
+
+/// The reads of one workload that have returned data.
+struct ReadsWithData {
+    workload: &'static Workload,
+    /// The latest different reads.
+    latest: Vec<Invocation>,
+    /// The node that answered the latest read.
+    last_node: NodeId,
+    /// The nodes that equal results link to that node.
+    sharing: BTreeSet<NodeId>,
+}
+
+/// May kill nodes. With `--hold` they are started again.
+pub async fn check(
+    system: &dyn System,
+    cluster: &Cluster,
+    options: &ResolvedRun,
+    events: &[Event],
+    stop: &Stop,
+) -> Check {
+    let unknown = |reason| checklist::unknown(CLUSTER, SUMMARY, reason);
+    let reads = reads_with_data(options, events);
+    let succeeded = events.iter().filter(|event| event.kind == EventKind::Ok);
+    let serving = BTreeSet::from_iter(succeeded.filter_map(node_of));
+    let Some(leader) = reads.as_ref().map(|it| it.last_node).or(serving.first().copied()) else {
+        return unknown("no operation succeeded".to_owned());
+    };
+    let mut probe = Probe {
+        system,
+        cluster,
+        options,
+        stop,
+        leader,
+        members: reads.as_ref().map_or([leader].into(), |reads| reads.sharing.clone()),
+        killed: BTreeSet::new(),
+        reads,
+        clients: BTreeMap::new(),
+    };
+    let outcome = probe.gather(serving).await;
+    overtime::end();
+    match outcome {
+        Ok(check) => check,
+        Err(reason) => unknown(reason),
+    }
+}
+
+/// Whether a node without any data could not give this result of a read.
+fn is_data(read: &Value, result: &Value) -> bool {
+    ![read, &Value::Null, &Value::Int(0)].contains(&result)
+        && !result.as_list().is_some_and(<[Value]>::is_empty)
+}
+
+fn node_of(event: &Event) -> Option<NodeId> {
+    event.node.as_ref()?.to_string().try_into().ok()
+}
+
+/// A result in the form in which it is compared: nodes may list a set in different orders.
+fn comparable(result: &Value) -> Value {
+    let Some(mut elements) = result.as_list().map(<[Value]>::to_vec) else { return result.clone() };
+    elements.sort();
+    elements.into()
+}
+
+/// None if no built-in workload of the run has such reads. The read of a custom workload may rightly
+/// differ between nodes.
+fn reads_with_data(options: &ResolvedRun, events: &[Event]) -> Option<ReadsWithData> {
+    let description = options.description();
+    options.parts.iter().filter(|part| part.workload.is_built_in()).find_map(|part| {
+        let effects = description.effects(part.workload.name);
+        let events = part.clients.events(events);
+        let operations = pair(&events);
+        let reads = operations.iter().rev().filter_map(|operation| {
+            let Event { f, key, value, .. } = operation.invocation;
+            let f = *part.workload.required.iter().find(|required| *f == **required)?;
+            let completion = operation.completion.filter(|it| it.kind == EventKind::Ok)?;
+            let result = &completion.value;
+            (effects.is_plain_read(f, value) && is_data(value, result)).then_some(())?;
+            let read = Invocation { f, key: key.clone(), value: value.clone() };
+            Some((read, comparable(result), node_of(completion)?))
+        });
+        let mut latest: Vec<Invocation> = Vec::new();
+        let mut last_node = None;
+        let mut nodes_by_result: BTreeMap<_, BTreeSet<NodeId>> = BTreeMap::new();
+        for (read, result, node) in reads.take(HISTORY_READS) {
+            last_node.get_or_insert(node);
+            nodes_by_result.entry((read.key.clone(), result)).or_default().insert(node);
+            if latest.len() < READS && !latest.contains(&read) {
+                latest.push(read);
+            }
+        }
+        // Two halves of a cluster may each share data of their own.
+        let mut sharing = BTreeSet::from([last_node?]);
+        let is_linked = |sharing: &BTreeSet<NodeId>, nodes: &BTreeSet<NodeId>| {
+            !nodes.is_disjoint(sharing) && !nodes.is_subset(sharing)
+        };
+        while let Some(nodes) = nodes_by_result.values().find(|nodes| is_linked(&sharing, nodes)) {
+            sharing.extend(nodes);
+        }
+        Some(ReadsWithData { workload: part.workload, latest, last_node: last_node?, sharing })
+    })
+}
+
+/// The result of each of the latest reads on one node, or its error.
+type Answers = Vec<Result<Value, String>>;
+
+fn agree(one: &Answers, other: &Answers) -> bool {
+    one.iter().zip(other).any(|(one, other)| one.is_ok() && one == other)
+}
+
+fn has_answered(answers: &Answers) -> bool {
+    answers.iter().any(Result::is_ok)
+}
+
+/// Asks the running nodes.
+struct Probe<'a> {
+    system: &'a dyn System,
+    cluster: &'a Cluster,
+    options: &'a ResolvedRun,
+    stop: &'a Stop,
+    /// The node with which the other nodes are compared.
+    leader: NodeId,
+    /// The nodes that are known to share the data.
+    members: BTreeSet<NodeId>,
+    killed: BTreeSet<NodeId>,
+    reads: Option<ReadsWithData>,
+    clients: BTreeMap<NodeId, Box<dyn Client>>,
+}
+
+impl Probe<'_> {
+    fn limit(&self) -> Duration {
+        self.options.recovery_limit()
+    }
+
+    fn is_over(&self, began: Instant) -> bool {
+        self.stop.requested() || overtime::is_over(began, self.limit())
+    }
+
+    /// Makes the latest reads on each node that runs.
+    async fn read_all(&mut self) -> BTreeMap<NodeId, Answers> {
+        let Some(ReadsWithData { workload, latest, .. }) = &self.reads else {
+            return BTreeMap::new();
+        };
+        for &node in self.cluster.served() {
+            let connect =
+                || self.system.workload_client(node, self.cluster.address(node), workload);
+            self.clients.entry(node).or_insert_with(connect);
+        }
+        let limit = self.options.spec.operation_timeout;
+        let clients = self.clients.iter_mut().filter(|(node, _)| !self.killed.contains(node));
+        let asked = clients.map(|(&node, client)| async move {
+            let mut answers = Answers::new();
+            // A node that lets one read time out would let all of them time out.
+            while answers.len() < latest.len() && answers.last().is_none_or(Result::is_ok) {
+                answers.push(read(client.as_mut(), &latest[answers.len()], limit).await);
+            }
+            (node, answers)
+        });
+        join_all(asked).await.into_iter().collect()
+    }
+
+    /// The nodes without evidence.
+    fn missing(&self) -> Vec<NodeId> {
+        self.cluster.served().iter().copied().filter(|it| !self.members.contains(it)).collect()
+    }
+
+    /// The error is the reason why the evidence is missing. `serving` are the nodes that served operations.
+    async fn gather(&mut self, serving: BTreeSet<NodeId>) -> Result<Check, String> {
+        let valid = |summary: &str| Ok(Check::new(CLUSTER, Verdict::Valid, summary.to_owned()));
+        self.compare_followers().await?;
+        if self.missing().is_empty() {
+            return valid("all nodes return the same data");
+        }
+        // The checks of the history would notice a node that has served other data.
+        self.members.extend(serving);
+        if !self.missing().is_empty() {
+            let addresses = self.cluster.addresses();
+            self.members.extend(replicas::equal_to(self.system, &addresses, self.leader).await);
+        }
+        if self.missing().is_empty() {
+            return valid("each node has served operations, or has the digest of the leader");
+        }
+        let silent = words::list(&Vec::from_iter(self.missing().iter().map(NodeId::to_string)));
+        let silent = format!("{silent} served no operation");
+        let description = self.options.description();
+        if !description.has_failover() {
+            let check = checklist::unknown(CLUSTER, SUMMARY, silent);
+            return Ok(checklist::waived(check, "`failover = false` in the adapter file"));
+        }
+        let can_kill = description.external.is_none()
+            && self.cluster.service_of(self.leader).exposures.contains(&Exposure::Kill);
+        if !can_kill {
+            return Err(format!("{silent}; {FAILOVER_HINT}"));
+        }
+        let outcome = self.fail_over().await;
+        if self.options.spec.hold {
+            self.run_only(self.cluster.served())?;
+        }
+        match outcome {
+            Ok(summary) => valid(&summary),
+            Err(seen) => Err(format!("{silent}, and {seen}; {JOIN_HINT}; {FAILOVER_HINT}")),
+        }
+    }
+
+    /// Waits until every node that answers reads has the data of the leader.
+    async fn compare_followers(&mut self) -> Result<(), String> {
+        let began = Instant::now();
+        while !self.missing().is_empty() {
+            let mut all = self.read_all().await;
+            all.retain(|_, answers| has_answered(answers));
+            let known = all.keys().find(|node| self.members.contains(node));
+            // After a failover, the new leader may be the only node that answers.
+            let Some(&leader) = known.or(all.keys().next()) else { break };
+            self.leader = leader;
+            let agreeing = all.iter().filter(|(_, answers)| agree(answers, &all[&leader]));
+            let agreeing = agreeing.filter(|(_, answers)| self.has_data(answers));
+            self.members.extend(Vec::from_iter(agreeing.map(|(node, _)| *node)));
+            let lacking = all.iter().filter(|(node, _)| !self.members.contains(node));
+            let lacking = Vec::from_iter(lacking.map(describe));
+            if lacking.is_empty() {
+                break;
+            }
+            if self.is_over(began) {
+                return Err(format!(
+                    "not every node got the data of {leader} within {:?}: {}; {JOIN_HINT}",
+                    self.limit(),
+                    lacking.join(", ")
+                ));
+            }
+            sleep(POLL).await;
+        }
+        Ok(())
+    }
+
+    fn has_data(&self, answers: &Answers) -> bool {
+        let reads = self.reads.iter().flat_map(|reads| &reads.latest);
+        reads.zip(answers).any(|(read, it)| it.as_ref().is_ok_and(|it| is_data(&read.value, it)))
+    }
+
+    /// Step 4. The error says what was seen instead.
+    async fn fail_over(&mut self) -> Result<String, String> {
+        let mut running = self.cluster.served().to_vec();
+        let (nodes, first) = (running.len(), self.leader);
+        let mut slowest = Duration::ZERO;
+        for _ in 0..((nodes - 1) / 2).max(1) {
+            let leader = self.leader;
+            running.retain(|node| *node != leader);
+            let began = Instant::now();
+            let served = self.await_data(&running, None).await;
+            served.map_err(|seen| format!("after {leader} was killed {seen}"))?;
+            slowest = slowest.max(began.elapsed());
+            if self.missing().is_empty() {
+                return Ok("each node has served data as the leader".to_owned());
+            }
+        }
+        if self.await_data(&[first], Some(slowest * 2 + ALONE_MIN)).await.is_err() {
+            return match nodes % 2 {
+                1 => Ok(format!(
+                    "the cluster needs a majority, and survived the loss of {} of its {nodes} nodes",
+                    nodes / 2
+                )),
+                _ => Err(format!("a failover shows only that {} nodes are members", nodes - 1)),
+            };
+        }
+        for node in self.missing() {
+            let served = self.await_data(&[node], None).await;
+            served.map_err(|seen| format!("{first} serves alone, but with only {node} {seen}"))?;
+        }
+        Ok("each node serves the data when it runs alone".to_owned())
+    }
+
+    /// Kills all other nodes, and starts those of `nodes` that were killed.
+    fn run_only(&mut self, nodes: &[NodeId]) -> Result<(), String> {
+        for &node in self.cluster.served().iter().filter(|node| !nodes.contains(node)) {
+            if self.killed.insert(node) {
+                self.cluster
+                    .kill(node)
+                    .map_err(|error| format!("{node} was not killed: {error}"))?;
+            }
+        }
+        for &node in nodes.iter().filter(|node| self.killed.remove(node)) {
+            self.cluster.restart(node).map_err(|error| format!("{node} did not start: {error}"))?;
+        }
+        Ok(())
+    }
+
+    /// Runs only `nodes`, and waits until one of them leads and returns data. That data may be old, because
+    /// asynchronous replication loses the last writes, but only the first leader can be its source. The
+    /// `patience` counts from the first answer to a status request.
+    async fn await_data(
+        &mut self,
+        nodes: &[NodeId],
+        patience: Option<Duration>,
+    ) -> Result<(), String> {
+        self.run_only(nodes)?;
+        // A node that answers alone needs no majority, even if its restart has lost the data.
+        let serves = |probe: &Self, answers: &Answers| match patience {
+            Some(_) => has_answered(answers),
+            None => probe.has_data(answers),
+        };
+        let began = Instant::now();
+        let mut answered = None;
+        loop {
+            sleep(POLL).await;
+            let mut statuses = self.cluster.statuses().await;
+            statuses.retain(|node, _| nodes.contains(node));
+            let mut seen = "no node leads".to_owned();
+            if statuses.values().any(|status| status.leads) {
+                let mut all = self.read_all().await;
+                for (&node, _) in statuses.iter().filter(|(_, status)| status.leads) {
+                    match all.remove(&node) {
+                        Some(answers) if !serves(self, &answers) => {
+                            seen = describe((&node, &answers));
+                        }
+                        _ => {
+                            self.leader = node;
+                            self.members.insert(node);
+                            return Ok(());
+                        }
+                    }
+                }
+            }
+            answered = answered.or((!statuses.is_empty()).then(Instant::now));
+            let is_over = answered.zip(patience).is_some_and(|(since, it)| since.elapsed() >= it);
+            if is_over || self.is_over(began) {
+                return Err(format!("{seen} for {:?}", self.limit()));
+            }
+        }
+    }
+}
+
+async fn read(
+    client: &mut dyn Client,
+    read: &Invocation,
+    limit: Duration,
+) -> Result<Value, String> {
+    let no_answer = |_| "no answer in time".to_owned();
+    timeout(OPEN_TIMEOUT, client.open()).await.map_err(no_answer)??;
+    let completion = timeout(limit * 2, client.invoke(read, limit)).await.map_err(no_answer)?;
+    match completion.kind {
+        EventKind::Ok => Ok(comparable(&completion.value)),
+        _ => Err(completion.error.unwrap_or_default()),
+    }
+}
+
+/// Such as `n2 returns other data (null)`.
+fn describe((node, answers): (&NodeId, &Answers)) -> String {
+    const TEXT_MAX: usize = 80;
+    let (what, detail) = match answers.first() {
+        Some(Ok(result)) => ("returns different data", result.to_string()),
+        Some(Err(error)) => ("answers no reads", error.clone()),
+        None => ("answers no reads", String::new()),
+    };
+    format!("{node} {what} ({})", words::shorten(&detail, TEXT_MAX))
+}

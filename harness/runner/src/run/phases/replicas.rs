@@ -1,0 +1,192 @@
+//! The check `replicas`: after the last operation, nodes at the same revision have the same keys,
+//! and the same lists of members.
+//!
+//! A replica can be wrong in keys that no client reads from it any more, so the history may not show it.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use platform::NodeId;
+use report::words::{counted, shorten};
+use systems::{ReplicaState, System};
+use tokio::time::sleep;
+use workloads::checker::{Check, Verdict};
+
+pub(super) const NAME: &str = crate::failure::REPLICAS;
+/// Time limit for reading one state.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// Time after which nodes that have told no state are not asked again.
+const RETRY_TIME: Duration = Duration::from_secs(10);
+/// Attempts to find all nodes at one revision, and the pause between two.
+const ATTEMPTS: u32 = 10;
+const PAUSE: Duration = Duration::from_millis(100);
+
+pub(in crate::run) type States = Vec<(NodeId, ReplicaState)>;
+
+/// Compares the states of the nodes.
+pub async fn check(system: &dyn System, nodes: &BTreeMap<NodeId, SocketAddr>) -> Check {
+    if let Some(of_members) = super::member_lists::compare(system, nodes).await {
+        return of_members;
+    }
+    let began = Instant::now();
+    let mut states = read(system, nodes).await;
+    for _ in 1..ATTEMPTS {
+        // A state that changes while it is read, as when a lease ends, is not told.
+        let asks_again = (1..nodes.len()).contains(&states.len()) && began.elapsed() < RETRY_TIME;
+        if !asks_again && states.windows(2).all(|pair| pair[0].1.revision == pair[1].1.revision) {
+            break;
+        }
+        sleep(PAUSE).await;
+        let earlier = std::mem::replace(&mut states, read(system, nodes).await);
+        if let Some(summary) = behind(&earlier, &states) {
+            return Check::new(NAME, Verdict::Invalid, summary);
+        }
+    }
+    let failure = system.replica_failure();
+    let left_out = left_out(nodes.keys().copied(), &states);
+    let mut check = compare(&states).unwrap_or_else(|| Check {
+        reason: failure
+            .or(Some("no two nodes reported their state at the same revision".to_owned())),
+        ..Check::new(
+            NAME,
+            Verdict::Unknown,
+            "the states of the replicas were not compared".to_owned(),
+        )
+    });
+    if !left_out.is_empty() {
+        check.summary += &format!("; not compared: {}", left_out.join(", "));
+    }
+    check
+}
+
+/// The nodes that tell the same state as `node`, if that is not its first state.
+pub(super) async fn equal_to(
+    system: &dyn System,
+    nodes: &BTreeMap<NodeId, SocketAddr>,
+    node: NodeId,
+) -> Vec<NodeId> {
+    let mut equal = Vec::new();
+    for _ in 0..ATTEMPTS {
+        let states = read(system, nodes).await;
+        let Some((_, own)) = states.iter().find(|(it, state)| *it == node && state.revision > 0)
+        else {
+            break;
+        };
+        let same =
+            states.iter().filter(|(_, it)| it.revision == own.revision && it.keys == own.keys);
+        equal = same.map(|(node, _)| *node).collect();
+        if equal.len() == nodes.len() {
+            break;
+        }
+        sleep(PAUSE).await;
+    }
+    equal
+}
+
+/// Describes the nodes whose state cannot be compared with any other.
+fn left_out(nodes: impl Iterator<Item = NodeId>, states: &States) -> Vec<String> {
+    let of_node = |node: NodeId| match states.iter().find(|(other, _)| *other == node) {
+        None => Some(format!("{node} (no answer)")),
+        Some((_, own)) => {
+            let same = states.iter().filter(|(_, state)| state.revision == own.revision);
+            (same.count() == 1).then(|| format!("{node} (at revision {})", own.revision))
+        }
+    };
+    nodes.filter_map(of_node).collect()
+}
+
+async fn read(system: &dyn System, nodes: &BTreeMap<NodeId, SocketAddr>) -> States {
+    systems::ask_all(nodes, TIMEOUT, |address| system.replica(address)).await.into_iter().collect()
+}
+
+/// Describes a node whose latest revision is older than one that was read before.
+fn behind(earlier: &States, later: &States) -> Option<String> {
+    let (ahead, newest) = earlier.iter().max_by_key(|(_, state)| state.revision)?;
+    let (node, state) =
+        later.iter().find(|(_, state)| state.is_latest && state.revision < newest.revision)?;
+    Some(format!(
+        "{ahead} was at revision {}, but later {node} gave the lower revision {} as the latest",
+        newest.revision, state.revision
+    ))
+}
+
+pub(in crate::run) fn compare(states: &States) -> Option<Check> {
+    let at = |revision| states.iter().filter(move |(_, state)| state.revision == revision);
+    for (node, state) in states {
+        let (first, expected) = at(state.revision).next()?;
+        let mut keys = expected.keys.keys().chain(state.keys.keys());
+        let Some(key) = keys.find(|&key| expected.keys.get(key) != state.keys.get(key)) else {
+            continue;
+        };
+        if state.is_digest() {
+            let position = state.revision;
+            let summary =
+                format!("at position {position}, {first} and {node} have different digests");
+            return Some(Check::new(NAME, Verdict::Invalid, summary));
+        }
+        let told = |state: &ReplicaState| match state.keys.get(key) {
+            Some((revision, hash)) => {
+                format!("was written at revision {revision} (hash {hash:016x})")
+            }
+            None => "is missing".to_owned(),
+        };
+        let summary = format!(
+            "at revision {} the key {:?} {} on {first}, and {} on {node}",
+            state.revision,
+            shorten(&String::from_utf8_lossy(key), 60),
+            told(expected),
+            told(state)
+        );
+        return Some(Check::new(NAME, Verdict::Invalid, summary));
+    }
+    let (_, state) = states.iter().max_by_key(|(_, state)| at(state.revision).count())?;
+    let nodes = at(state.revision).count();
+    let keys = counted(state.keys.len() as u64, "key");
+    let same =
+        if state.is_digest() { "digest at position".into() } else { format!("{keys} at revision") };
+    let summary = format!("{nodes} nodes have the same {same} {}", state.revision);
+    (nodes > 1).then(|| Check::new(NAME, Verdict::Valid, summary))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// For each node its revision, and the value of the key `x` unless that is empty.
+    fn states(nodes: &[(u64, &str)]) -> States {
+        let state = |&(revision, value): &(u64, &str)| {
+            let mut state = ReplicaState { revision, ..ReplicaState::default() };
+            if !value.is_empty() {
+                state.insert(b"x", 1, value);
+            }
+            state
+        };
+        (1..).map(NodeId).zip(nodes.iter().map(state)).collect()
+    }
+
+    #[test]
+    fn only_nodes_at_the_same_revision_must_agree() {
+        let verdict = |nodes| compare(&states(nodes)).map(|check| check.verdict);
+        assert_eq!(verdict(&[(4, "old"), (5, "a"), (5, "a")]), Some(Verdict::Valid));
+        assert_eq!(verdict(&[(4, "old"), (5, "a"), (5, "b")]), Some(Verdict::Invalid));
+        assert_eq!(verdict(&[(5, ""), (5, "a")]), Some(Verdict::Invalid));
+        assert_eq!(verdict(&[(4, "old"), (5, "a")]), None);
+        let missing = compare(&states(&[(5, "a"), (5, "")])).unwrap().summary;
+        assert!(missing.ends_with("on n1, and is missing on n2"), "{missing}");
+    }
+
+    #[test]
+    fn nodes_that_were_not_compared_are_named() {
+        let named = left_out((1..=4).map(NodeId), &states(&[(4, "old"), (5, "a"), (5, "a")]));
+        assert_eq!(named, ["n1 (at revision 4)", "n4 (no answer)"]);
+    }
+
+    #[test]
+    fn a_node_may_lag_unless_it_promises_the_latest_revision() {
+        let mut lagging = states(&[(5, "a"), (4, "a")]);
+        assert_eq!(behind(&lagging, &lagging), None);
+        lagging[1].1.is_latest = true;
+        assert!(behind(&lagging, &lagging).unwrap().contains("n2 gave the lower revision 4"));
+    }
+}

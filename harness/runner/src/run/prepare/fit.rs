@@ -1,0 +1,202 @@
+//! Decides which faults and runs a described system can have.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use nemesis::fault::{FAULTS, FaultKind, Requirement, split_faults};
+use nemesis::faults::{MEMBERSHIP, SNAPSHOT, TRANSFER, WIPE};
+use systems::{Adapter, Operator};
+use workloads::history::Value;
+use workloads::workload::Workload;
+
+use super::resolved::ResolvedRun;
+use crate::run::spec::FinalReads;
+use crate::run::{RunSpec, read_only};
+use crate::scenario::Scenario;
+use crate::usage::BadUsage;
+
+/// Least time between two comparisons of the replicas.
+const COMPARISON_MIN: Duration = Duration::from_millis(100);
+
+/// A fault that needs a command of `[operators]`.
+struct OperatorFault {
+    kind: &'static FaultKind,
+    operator: Operator,
+    reason: &'static str,
+}
+
+const OPERATOR_FAULTS: [OperatorFault; 4] = [
+    OperatorFault {
+        kind: &MEMBERSHIP,
+        operator: Operator::Members,
+        reason: "it needs operators.members in the adapter file",
+    },
+    OperatorFault {
+        kind: &WIPE,
+        operator: Operator::Members,
+        reason: "it needs operators.members in the adapter file",
+    },
+    OperatorFault {
+        kind: &TRANSFER,
+        operator: Operator::Transfer,
+        reason: "it needs operators.transfer in the adapter file",
+    },
+    OperatorFault {
+        kind: &SNAPSHOT,
+        operator: Operator::Snapshot,
+        reason: "it needs operators.snapshot in the adapter file",
+    },
+];
+
+/// The reason why the system cannot have this fault, or none if it can.
+pub fn missing_fault(description: &Adapter, kind: &FaultKind) -> Option<&'static str> {
+    if description.external.is_some() && !kind.is_outside_nodes() {
+        return Some("it needs nodes that the harness runs");
+    }
+    if kind.needs_adapter() && description.own_faults().is_empty() {
+        return Some("it needs a [[fault]]");
+    }
+    if description.has_own_load() && kind.requirements.contains(&Requirement::Clients) {
+        return Some("it needs a client");
+    }
+    if description.has_services() && !nemesis::aim::can_have(kind, &description.services(0)) {
+        return Some("too many nodes are exempt from this fault by `spare` in the adapter file");
+    }
+    let fault = OPERATOR_FAULTS.iter().find(|fault| fault.kind == kind)?;
+    (!description.has_operator(fault.operator)).then_some(fault.reason)
+}
+
+/// Whether a fault would show only that the nodes keep no data, as the description has declared.
+pub fn needs_kept_data(description: &Adapter, kind: &FaultKind) -> bool {
+    // A custom workload can override the value of `[node]`, which the empty name asks for.
+    let mut workloads = description.offered_workloads().into_iter().map(|it| it.name).chain([""]);
+    kind.forgets && !workloads.any(|name| description.keeps_data(name))
+}
+
+/// The faults that `all` in this list does not stand for, because the nodes keep no data. A fault
+/// that the list also names is not among them.
+pub fn omitted_faults(description: &Adapter, list: &str) -> Vec<&'static FaultKind> {
+    let names = Vec::from_iter(split_faults(list).into_iter().map(|(name, _)| name));
+    let is_implied = |kind: &FaultKind| names.contains(&"all") && !names.contains(&kind.name);
+    FAULTS.iter().copied().filter(|it| is_implied(it) && needs_kept_data(description, it)).collect()
+}
+
+/// Tells the user why these [`omitted_faults`] are left out.
+pub fn note_omitted_faults(kinds: &[&FaultKind]) {
+    if !kinds.is_empty() {
+        platform::output::note(&format!(
+            "note: `keeps-data = false` leaves out the faults that restart a node or need its \
+             disk: {}\n\
+             hint: name one in --faults to inject it anyway",
+            Vec::from_iter(kinds.iter().map(|kind| kind.name)).join(", ")
+        ));
+    }
+}
+
+/// The reason why the system of a run cannot have it, on one line; none if it can.
+pub fn refusal(spec: &RunSpec) -> Option<String> {
+    ResolvedRun::resolve(spec.clone()).err().map(|BadUsage(reason)| reason.replace('\n', "; "))
+}
+
+/// Refuses faults that the system cannot have. `--faults all` skips such faults, and so do the steps
+/// that such a run has recorded, which have seeds.
+pub(super) fn check_faults(run: &ResolvedRun) -> Result<(), BadUsage> {
+    let description = run.description();
+    for kind in &run.faults {
+        let Some(reason) = missing_fault(&description, kind) else { continue };
+        let scenario = run.spec.scenario.as_deref().and_then(|path| Scenario::read(path).ok());
+        let is_drawn = run.all_faults && scenario.is_none();
+        let steps = scenario.iter().flat_map(|scenario| &scenario.steps).chain(&run.spec.steps);
+        let seeds =
+            Vec::from_iter(steps.filter(|step| step.fault == kind.name).map(|step| step.seed));
+        if seeds.contains(&None) || seeds.is_empty() && !is_drawn {
+            return Err(BadUsage(format!(
+                "the system does not support the fault {}: {reason}",
+                kind.name
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// The workload without the operations of `--without-operations`. It must keep a read and a write.
+pub fn without_operations(
+    description: &Adapter,
+    workload: &'static Workload,
+    names: Option<&str>,
+) -> Result<&'static Workload, BadUsage> {
+    let rest = check::promise::without_operations(workload, names);
+    let effects = description.effects(workload.name);
+    let sides = |workload: &Workload| {
+        BTreeSet::from_iter(workload.required.iter().map(|f| effects.only_reads(f, &Value::Null)))
+    };
+    if sides(rest) == sides(workload) && rest.required.len() >= workload.required.len().min(2) {
+        return Ok(rest);
+    }
+    Err(BadUsage(format!(
+        "the workload {} tests nothing without {}",
+        workload.name,
+        names.unwrap_or_default()
+    )))
+}
+
+/// Refuses steps with a `[[fault]]` that the description does not have in this world.
+pub(super) fn check_commands(run: &ResolvedRun) -> Result<(), String> {
+    let description = run.description();
+    let faults = description.own_faults();
+    run.plan.iter().filter(|planned| planned.kind.needs_adapter()).try_for_each(|planned| {
+        nemesis::faults::check_command(faults, &planned.fault.variant(), run.spec.is_sealed())
+    })
+}
+
+/// Refuses ways to expose hidden damage that the system or the workload does not have.
+pub(super) fn check_exposures(run: &ResolvedRun) -> Result<(), String> {
+    let description = run.description();
+    if run.spec.final_reads == FinalReads::EachLeader
+        && !description.has_operator(Operator::Transfer)
+    {
+        return Err(
+            "--final-reads each-leader needs operators.transfer in the adapter file".to_owned()
+        );
+    }
+    if run.spec.compare_every.is_some_and(|pause| pause < COMPARISON_MIN) {
+        return Err(format!("--compare-every must be at least {COMPARISON_MIN:?}"));
+    }
+    match run.spec.read_only_nodes {
+        0 => Ok(()),
+        count if usize::from(count) >= description.served_nodes(run.spec.nodes) => {
+            Err("--read-only-nodes leaves no node for writes".to_owned())
+        }
+        _ => run
+            .parts
+            .iter()
+            .find_map(|part| read_only::refusal(&description, part.workload))
+            .map_or(Ok(()), |reason| Err(format!("--read-only-nodes: {reason}"))),
+    }
+}
+
+/// Refuses names in `--with-operations` that no workload of the run has.
+pub(super) fn check_added_operations(run: &ResolvedRun) -> Result<(), BadUsage> {
+    let optional = run.parts.iter().flat_map(|part| part.workload.optional_operations());
+    let known = Vec::from_iter(optional.map(|operation| operation.name));
+    match run.spec.added_operations().find(|name| !known.contains(name)) {
+        Some(_) if known.is_empty() => Err(BadUsage(format!(
+            "--with-operations: the workload {} has no optional operations",
+            run.workload_name()
+        ))),
+        Some(name) => Err(crate::usage::unknown("optional operation", name, known.into_iter())),
+        None => Ok(()),
+    }
+}
+
+/// A scenario may be shorter than its warm-up, because `shrink` cuts runs.
+pub(super) fn check_warm_up(ResolvedRun { spec, .. }: &ResolvedRun) -> Result<(), BadUsage> {
+    if spec.scenario.is_none() && spec.warm_up.is_some_and(|time| time >= spec.time_limit) {
+        return Err(BadUsage(
+            "--warm-up leaves nothing to measure\n\
+             hint: the warm-up counts towards --time-limit, so make it shorter"
+                .to_owned(),
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,13 @@
+//! Checks a specification against its system and this machine, before anything starts.
+
+pub mod checklist;
+pub mod fit;
+pub mod moved;
+pub(super) mod operation_limits;
+pub mod plans;
+pub mod resolved;
+mod services;
+pub(crate) mod store_program;
+pub mod subject;
+pub mod upgrade;
+pub mod warnings;

@@ -1,0 +1,132 @@
+//! Finds the files of a scenario again after its project has moved, as from CI to a workstation.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use platform::output;
+use systems::Adapter;
+
+use crate::run::RunSpec;
+use crate::scenario::{self, Options, Scenario};
+
+/// The same run with the paths that the files of its scenario have now.
+pub fn followed(spec: RunSpec) -> RunSpec {
+    let read = spec.scenario.clone().and_then(|path| Some((Scenario::read(&path).ok()?, path)));
+    match read {
+        Some((scenario, path)) => followed_from(spec, &scenario.options, &path),
+        None => spec,
+    }
+}
+
+/// The same for a run whose options were `recorded` in the file `origin`.
+pub fn followed_from(mut spec: RunSpec, recorded: &Options, origin: &Path) -> RunSpec {
+    let Some(before) = recorded.get("adapter").map(PathBuf::from) else { return spec };
+    if spec.adapter.as_ref() == Some(&before) && !before.exists() {
+        spec.adapter = find(&before, origin).or(spec.adapter.take());
+    }
+    let now = spec.adapter.as_deref().and_then(|now| std::path::absolute(now).ok());
+    let Some(change) = now.and_then(|now| Move::between(&before, &now)) else { return spec };
+    for name in ["programs", "upgrade-to", "search-path"] {
+        let Some(paths) =
+            spec.text(name).filter(|paths| Some(paths) == recorded.get(name).as_ref())
+        else {
+            continue;
+        };
+        let paths: Vec<String> = paths.split(':').map(|path| change.applied_to(path)).collect();
+        // The run reports a value that it cannot use.
+        let _ = spec.set_from_text(name, &paths.join(":"));
+    }
+    spec
+}
+
+/// The file whose path ends most like the missing one, below the working directory or below a folder
+/// that holds `origin`.
+fn find(missing: &Path, origin: &Path) -> Option<PathBuf> {
+    let here = std::env::current_dir().ok()?;
+    let origin = origin.canonicalize().ok()?;
+    let folders = || [here.as_path()].into_iter().chain(origin.ancestors().skip(1));
+    endings(missing)
+        .find_map(|ending| folders().map(|folder| folder.join(&ending)).find(|path| path.is_file()))
+}
+
+/// The description in the user's checkout, if a finding names the same system in another checkout.
+pub fn in_this_checkout(recorded: &Path) -> Option<PathBuf> {
+    let real = recorded.canonicalize().ok().filter(|_| recorded.is_absolute())?;
+    let here = std::env::current_dir().ok()?;
+    let own =
+        here.ancestors().take_while(|folder| !real.starts_with(folder)).find_map(|folder| {
+            endings(recorded).map(|ending| folder.join(ending)).find(|path| path.is_file())
+        })?;
+    let name = |file: &Path| Some(Adapter::read(file).ok()?.name().to_owned());
+    name(recorded).zip(name(&own)).is_none_or(|(before, now)| before == now).then_some(own)
+}
+
+/// Lets a command line that runs the scenario of a finding test the user's checkout, as `confirm` does.
+pub fn with_own_description(mut given: Vec<OsString>) -> Vec<OsString> {
+    let names_system = |word: &OsString| {
+        matches!(word.to_string_lossy().split('=').next(), Some("--adapter" | "--system"))
+    };
+    let own = || {
+        let path = scenario::scenario_of(&given).filter(|_| !given.iter().any(names_system))?;
+        let scenario = Scenario::read(&path).ok().filter(|scenario| scenario.finding.is_some())?;
+        in_this_checkout(scenario.options.get("adapter")?.as_ref())
+    };
+    if let Some(description) = own() {
+        output::note(&format!("testing {}", description.display()));
+        given.extend(["--adapter".into(), description.into()]);
+    }
+    given
+}
+
+/// For `/a/b/c` these are `a/b/c`, `b/c` and `c`.
+fn endings(path: &Path) -> impl Iterator<Item = PathBuf> {
+    (usize::from(path.is_absolute())..path.iter().count())
+        .map(|first| path.iter().skip(first).collect())
+}
+
+/// The old and the new folder of a checkout.
+struct Move<'a> {
+    from: &'a Path,
+    to: PathBuf,
+}
+
+impl Move<'_> {
+    /// By two paths of its description. None if it has stayed in its folder.
+    fn between<'a>(before: &'a Path, now: &Path) -> Option<Move<'a>> {
+        let mut folders = before.ancestors().zip(now.ancestors()).skip(1);
+        let (from, to) = folders.find(|(from, to)| from.file_name() != to.file_name())?;
+        from.is_absolute().then(|| Move { from, to: to.to_owned() })
+    }
+
+    /// A path stays as it is unless the new checkout has that file.
+    fn applied_to(&self, path: &str) -> String {
+        let moved = Path::new(path).strip_prefix(self.from).map(|below| self.to.join(below));
+        let moved = moved.ok().filter(|moved| moved.exists());
+        moved.map_or_else(|| path.to_owned(), |moved| moved.display().to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_files_of_a_checkout_are_found_above_the_scenario() {
+        let root = tempfile::tempdir().unwrap();
+        let root = root.path().canonicalize().unwrap();
+        for folder in ["tests", "env/bin", "results"] {
+            std::fs::create_dir_all(root.join(folder)).unwrap();
+        }
+        for decoy_or_description in ["my-db.toml", "tests/my-db.toml"] {
+            std::fs::write(root.join(decoy_or_description), "").unwrap();
+        }
+        let scenario = root.join("results/scenario.toml");
+        let options =
+            "adapter = '/ci/db/tests/my-db.toml'\nsearch-path = '/ci/db/env/bin:/opt/bin'";
+        std::fs::write(&scenario, format!("format = 1\n[options]\n{options}")).unwrap();
+        let spec = followed(RunSpec::from_scenario(&scenario).unwrap());
+        assert_eq!(spec.adapter, Some(root.join("tests/my-db.toml")));
+        assert_eq!(spec.search_path, Some(format!("{}/env/bin:/opt/bin", root.display())));
+        assert_eq!(followed(spec.clone()), spec);
+    }
+}

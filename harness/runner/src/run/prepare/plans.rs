@@ -1,0 +1,155 @@
+//! Plans the faults of a run: those of its steps, or drawn ones.
+
+use std::time::Duration;
+
+use nemesis::fault::{ClusterShape, FaultKind, fault_kind};
+use nemesis::faults::trigger;
+use nemesis::plan::{MARGIN, PlanOptions, PlannedFault, Program, paced, plan};
+use nemesis::spec::FaultSpec;
+use systems::seed::stream;
+
+use crate::run::spec::Ending;
+use crate::run::{RunSpec, World};
+use crate::scenario::{self, Setting, Step};
+use crate::usage::BadUsage;
+
+/// The interval of a run that has none and cannot be paced, and the shortest interval.
+const INTERVAL: Duration = Duration::from_secs(9);
+const INTERVAL_MIN: Duration = Duration::from_secs(2);
+
+pub(super) fn check_first_step(steps: &[Step]) -> Result<(), BadUsage> {
+    match steps.first().filter(|step| step.names_same()) {
+        Some(step) => Err(BadUsage(format!(
+            "the step `{step}`: `same` means the node of the previous step, but this is the first step"
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Plans the faults of these steps, which must be sorted by their times.
+pub(super) fn written_plan(
+    steps: &[Step],
+    spec: &RunSpec,
+    seed: u64,
+) -> Result<Vec<PlannedFault>, BadUsage> {
+    check_first_step(steps)?;
+    for step in steps.iter().filter(|step| step.is_at_event()) {
+        let variant = step.variant.as_deref().unwrap_or_default();
+        if spec.world != World::Sealed {
+            return Err(BadUsage(format!(
+                "the variant {variant:?} names an exact moment, which works only in simulation\n\
+                 hint: add --world simulated"
+            )));
+        }
+        if let Ok(Err(reason)) =
+            fault_kind(&step.fault).map(|kind| trigger(kind, variant, spec.nodes))
+        {
+            return Err(BadUsage(format!(
+                "the step `{step}`: {reason}\nhint: see docs/reference/faults.md#faults-at-events"
+            )));
+        }
+    }
+    let cluster = ClusterShape { nodes: spec.nodes, keep_quorum: spec.keep_quorum };
+    // The error of `planned` has no place for the reason.
+    for (number, step) in (1..).zip(steps) {
+        step.spec()
+            .and_then(|fault| fault.fault(cluster, 0))
+            .map_err(|reason| BadUsage(format!("step {number}: {reason}")))?;
+    }
+    let setting = Setting { cluster, time_limit: spec.time_limit, seed: stream(seed, "plan") };
+    scenario::planned(steps, &setting).map_err(|error| BadUsage(error.to_string()))
+}
+
+/// Whether the options leave the times of faults to the system's reactions. The others have their own rules
+/// for these times.
+pub(super) fn allows_pace(spec: &RunSpec) -> bool {
+    spec.interval.is_zero()
+        && spec.program != Program::Swarm
+        && spec.steps.is_empty()
+        && spec.ending == Ending::None
+        && !(spec.episodes || spec.await_recovery || spec.bursts)
+}
+
+/// The interval that fits into a run; zero if none does.
+pub(super) fn default_interval(spec: &RunSpec) -> Duration {
+    let interval = INTERVAL.min(spec.time_limit.saturating_sub(MARGIN));
+    if interval < INTERVAL_MIN { Duration::ZERO } else { interval }
+}
+
+/// Gives the drawn faults of each kind the variants that `--faults` names for that kind, in turn.
+pub(super) fn with_named_variants(
+    plan: Vec<PlannedFault>,
+    spec: &RunSpec,
+    seed: u64,
+) -> Result<Vec<PlannedFault>, BadUsage> {
+    let named = nemesis::fault::split_faults(&spec.faults);
+    if named.iter().all(|(_, variant)| variant.is_none()) {
+        return Ok(plan);
+    }
+    let cluster = ClusterShape { nodes: spec.nodes, keep_quorum: spec.keep_quorum };
+    let mut steps = scenario::steps(&plan);
+    for kind in named.iter().flat_map(|(name, _)| fault_kind(name)) {
+        let variants =
+            named.iter().filter(|(name, _)| *name == kind.name).map(|(_, variant)| variant);
+        for variant in variants.clone().flatten() {
+            let fault = FaultSpec::parse(kind, Some(variant)).and_then(|it| it.fault(cluster, 0));
+            fault.map_err(|reason| {
+                BadUsage(format!("--faults {} {variant}: {reason}", kind.name))
+            })?;
+        }
+        for (step, variant) in
+            steps.iter_mut().filter(|step| step.fault == kind.name).zip(variants.cycle())
+        {
+            step.variant = variant.clone().or(step.variant.take());
+        }
+    }
+    let first = steps.iter().position(|step| !step.names_same()).unwrap_or(0);
+    written_plan(&steps[first..], spec, seed)
+}
+
+/// Draws the faults of a run.
+pub fn drawn_plan(
+    faults: &[&'static FaultKind],
+    spec: &RunSpec,
+    seed: u64,
+) -> Result<Vec<PlannedFault>, BadUsage> {
+    let mut options = plan_options(faults, spec, seed);
+    if options.interval.is_zero() && !allows_pace(spec) {
+        options.interval = default_interval(spec);
+    }
+    if faults.is_empty() || options.interval.is_zero() {
+        return Ok(paced(&options));
+    }
+    if options.interval < INTERVAL_MIN {
+        return Err(BadUsage(
+            "--interval must be at least 2s, so that a fault can act and heal\nhint: leave --interval out"
+                .to_owned(),
+        ));
+    }
+    if spec.time_limit < options.interval + MARGIN {
+        return Err(BadUsage(format!(
+            "--time-limit {} leaves no time for a fault at --interval {}\n\
+             hint: use a longer time limit, a shorter --interval or none, or --faults none",
+            humantime::format_duration(spec.time_limit),
+            humantime::format_duration(spec.interval)
+        )));
+    }
+    Ok(plan(&options))
+}
+
+pub(super) fn plan_options(
+    faults: &[&'static FaultKind],
+    spec: &RunSpec,
+    seed: u64,
+) -> PlanOptions {
+    PlanOptions {
+        kinds: faults.to_vec(),
+        interval: spec.interval,
+        time_limit: spec.time_limit,
+        nodes: spec.nodes,
+        keep_quorum: spec.keep_quorum,
+        program: spec.program,
+        at_once_max: spec.faults_at_once,
+        seed: stream(seed, "plan"),
+    }
+}

@@ -1,0 +1,72 @@
+//! Options of a run that have no effect on its system, or not the expected effect.
+
+use systems::Adapter;
+
+use super::resolved::ResolvedRun;
+
+/// Options that reach the nodes through the templates of a description only.
+const OF_TEMPLATES: [&str; 6] = ["storage", "fsync", "shards", "snapshot_entries", "setup", "bug"];
+/// Options of the nodes' network, which a running cluster has itself.
+const OF_PLATFORMS: [&str; 2] = ["platform", "fabric"];
+
+/// The options that a system ignores, by their names in `run.json`.
+pub(in crate::run) fn ignored(description: &Adapter) -> Vec<&'static str> {
+    let unused = OF_TEMPLATES.into_iter().filter(|option| !description.uses_option(option));
+    unused.chain(OF_PLATFORMS.into_iter().filter(|_| description.external.is_some())).collect()
+}
+
+/// The long names of the options that differ from their defaults, and that the system ignores.
+pub fn options_without_effect(run: &ResolvedRun) -> Vec<&'static str> {
+    let ignored = ignored(&run.description());
+    let mut changed = run.spec.changed_options();
+    changed.retain(|name| ignored.contains(&name.replace('-', "_").as_str()));
+    changed
+}
+
+/// The sentence about such an option.
+pub fn warning(run: &ResolvedRun, option: &str) -> String {
+    format!("--{option} has no effect on the system {}", run.description().name())
+}
+
+/// A sentence if the replicas of a set may differ, and some of them have no client that would see it.
+pub fn unread_replicas(run: &ResolvedRun) -> Option<String> {
+    let nodes = run.description().served_nodes(run.spec.nodes);
+    let clients = run.parts_with_late_elements().map(|part| part.clients.workers().len()).min()?;
+    (clients < nodes).then(|| {
+        format!("only {clients} of {nodes} nodes get a client, so the others may lose elements unnoticed; raise --concurrency")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+    use crate::run::RunSpec;
+
+    #[test]
+    fn a_set_with_late_elements_needs_a_client_on_each_node() {
+        let is_warned = |clients: &str| {
+            let given = ["--workload=set", "--property=set-full", "--nodes=7", "--keys=1", clients];
+            unread_replicas(&ResolvedRun::resolve(RunSpec::parse_from(given)).unwrap()).is_some()
+        };
+        assert!(is_warned("--concurrency=6") && !is_warned("--concurrency=7"));
+    }
+
+    #[test]
+    fn only_options_that_the_system_ignores_are_named() {
+        let warnings = |system: &str| {
+            let given = ["--fsync=off", "--snapshot-entries=20", "--nodes=3", system];
+            let run = ResolvedRun::resolve(RunSpec::parse_from(given)).unwrap();
+            options_without_effect(&run)
+                .iter()
+                .map(|option| warning(&run, option))
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(warnings("--system=store"), [""; 0]);
+        assert_eq!(
+            warnings("--system=omnipaxos"),
+            ["--fsync has no effect on the system omnipaxos"]
+        );
+    }
+}

@@ -1,0 +1,26 @@
+//! The variables of a compose file in the folder of a run: hashes, never their values.
+
+use std::path::Path;
+
+use platform::output;
+use report::files::{self, WriteError};
+use systems::{Adapter, VariableHashes};
+
+pub const FILE: &str = "variables.json";
+
+pub(in crate::run) fn record(run: &Path, description: &Adapter) -> Result<(), WriteError> {
+    VariableHashes::new(description)
+        .map_or(Ok(()), |hashes| files::write_json(&run.join(FILE), &hashes))
+}
+
+/// Names each variable that this description has with another value than the run had.
+pub fn warn_of_changes(run: &Path, description: &Path) {
+    let recorded =
+        || serde_json::from_slice::<VariableHashes>(&std::fs::read(run.join(FILE)).ok()?).ok();
+    // The new run reports a description that cannot be read.
+    let changes =
+        recorded().and_then(|recorded| Some(recorded.changes(&Adapter::read(description).ok()?)));
+    for change in changes.unwrap_or_default() {
+        output::note(&format!("warning: the run may not repeat: {}", output::one_line(&change)));
+    }
+}

@@ -1,0 +1,46 @@
+//! The events that a sealed run records for the command that started it, in `events.json`.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use sealed::events::{Observe, Observed};
+use serde::{Deserialize, Serialize};
+
+const FILE: &str = "events.json";
+
+/// The value of `--observe`.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Observation {
+    /// See [`Observe::functions_from`].
+    pub functions_from: Option<u64>,
+    /// A file with a JSON list for [`Observe::skipped`].
+    pub skipped: Option<PathBuf>,
+    /// See [`Observe::has_details`].
+    pub has_details: bool,
+}
+
+impl Observation {
+    pub(super) fn read(&self) -> anyhow::Result<Observe> {
+        let mut observe = Observe::default();
+        observe.functions_from = self.functions_from;
+        observe.has_details = self.has_details;
+        if let Some(path) = &self.skipped {
+            let text = fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
+            observe.skipped = serde_json::from_slice(&text)?;
+        }
+        Ok(observe)
+    }
+}
+
+pub(super) fn write(folder: &Path, observed: &Observed) -> io::Result<()> {
+    fs::write(folder.join(FILE), serde_json::to_vec(observed)?)
+}
+
+/// Reads the records in the folder of a run, and removes their file.
+pub fn observed(folder: &Path) -> io::Result<Observed> {
+    let observed = serde_json::from_slice(&fs::read(folder.join(FILE))?)?;
+    fs::remove_file(folder.join(FILE)).map(|()| observed)
+}

@@ -1,0 +1,38 @@
+//! Errors for invalid options.
+
+use std::sync::OnceLock;
+
+pub use check::usage::{BadUsage, bytes, duration, unknown};
+
+/// Checks the value of `--bug`.
+pub type BugCheck = fn(Option<&str>) -> Result<(), BadUsage>;
+
+/// Set by an executable that links the store.
+pub static BUG_CHECK: OnceLock<BugCheck> = OnceLock::new();
+
+/// Refuses `--bug` in a build without planted bugs, and unknown bugs.
+pub fn check_bug(bug: Option<&str>) -> Result<(), BadUsage> {
+    match BUG_CHECK.get() {
+        Some(check) => check(bug),
+        None => bug.map_or(Ok(()), |name| Err(check::usage::no_planted_bugs(name))),
+    }
+}
+
+/// The options of a subcommand as they are with only its required arguments.
+pub fn with_defaults<Options: clap::Args>(required: &[&str]) -> Options {
+    let command = Options::augment_args(clap::Command::new("defaults").no_binary_name(true));
+    let matches = command.try_get_matches_from(required);
+    matches
+        .and_then(|matches| Options::from_arg_matches(&matches))
+        .expect("all other options have defaults")
+}
+
+/// The same message as bad usage, for a command all of whose errors are about its input.
+pub fn bad_usage(error: impl Into<anyhow::Error>) -> anyhow::Error {
+    BadUsage(platform::output::chain(error.into().as_ref())).into()
+}
+
+/// A time of a run. Reports show one as `3.204 s`.
+pub fn moment(text: &str) -> Result<std::time::Duration, String> {
+    duration(&text.replace(' ', ""))
+}

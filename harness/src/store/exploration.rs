@@ -1,0 +1,145 @@
+//! The search of the store's replicas that runs beside the runs of `hunt`.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::atomic::Ordering;
+
+use campaign::outcome::{RunFailure, RunId, RunOutcome, RunPurpose};
+use campaign::render::portable_command;
+use campaign::scheduling::{CONFIRMATIONS, KEPT_RUNS};
+use campaign::search::simulated::Exploration;
+use logs::pattern::pattern;
+use planted_bugs::Bug;
+use platform::output;
+use runner::failure::{Evidence, Signature};
+use runner::run::records::own_files;
+use simulation::Found;
+
+/// Runs simulated clusters until the search has ended.
+pub(super) fn explore(exploration: Exploration<'_>) {
+    let Exploration { seed, bug, folder, mut retries, mut times, has_ended, results } = exploration;
+    let bug = bug.as_deref().and_then(Bug::from_name);
+    let mut search = simulation::Search::new(seed, bug);
+    while !has_ended.load(Ordering::Relaxed) {
+        let found =
+            retries.pop().map_or_else(|| Ok(search.step()), |plan| Found::of_file(&plan, bug));
+        let warn = |reason| {
+            output::note(&format!("warning: an earlier finding cannot be tested again: {reason}"))
+        };
+        let Ok(found) = found.map_err(warn) else { continue };
+        results.lock().clusters += 1;
+        if let Some(outcomes) = found.map(|found| outcomes(found, bug, folder, &mut times)) {
+            results.lock().outcomes.extend(outcomes);
+        }
+    }
+}
+
+/// The outcome of a simulated cluster with a violation. For the first violation of a kind, the outcomes
+/// of its repetitions follow. `times` counts the violations of each kind so far, and the fault plans of
+/// the first few are written to `folder`.
+fn outcomes(
+    mut found: Found,
+    bug: Option<Bug>,
+    folder: &Path,
+    times: &mut BTreeMap<Signature, u64>,
+) -> Vec<RunOutcome> {
+    let signature =
+        Signature::of_check(&format!("simulated: {}", simulated_kind(&found.violation)));
+    let count = *times.entry(signature.clone()).and_modify(|times| *times += 1).or_insert(1);
+    let new = |purpose, has_failed: bool| RunOutcome {
+        id: RunId::random(),
+        purpose,
+        evidence: Evidence {
+            failures: Vec::from_iter(has_failed.then(|| signature.clone())),
+            ..Evidence::default()
+        },
+        ..RunOutcome::default()
+    };
+    let mut outcome = new(RunPurpose::StoreSimulation, true);
+    let mut failure =
+        RunFailure { summary: found.violation.to_string(), ..RunFailure::of(signature.clone()) };
+    let mut repetitions = Vec::new();
+    if count == 1 {
+        found.shorten();
+        failure.guarantee =
+            "The invariants of Raft hold, and the history is linearizable.".to_owned();
+        failure.summary = format!("in a simulated cluster: {}", found.violation);
+        failure.operations = found.last_events();
+        let bug = bug.map(|bug| format!(" --bug {}", bug.name())).unwrap_or_default();
+        outcome.portable_command =
+            portable_command::with_file(&format!("explore{bug} --plan"), &found.plan_text());
+        let purpose = RunPurpose::Repetition { of: outcome.id, stops_early: false };
+        repetitions.extend((0..CONFIRMATIONS).map(|_| new(purpose.clone(), found.repeats())));
+    }
+    if count <= KEPT_RUNS as u64 {
+        // A full disk must not hide the violation.
+        let write = || -> anyhow::Result<String> {
+            let (path, command) = found.write(folder)?;
+            own_files::add(folder, path.strip_prefix(folder)?).map(|()| command)
+        };
+        let lost = |error| format!("# the fault plan could not be saved: {error:#}");
+        outcome.command = write().unwrap_or_else(lost);
+    }
+    outcome.failures.push(failure);
+    [vec![outcome], repetitions].concat()
+}
+
+/// The kind of a violation. Clients that are not served and tasks that do not end are
+/// different kinds of `liveness`.
+fn simulated_kind(violation: &simulation::Violation) -> String {
+    match violation {
+        simulation::Violation::Crash { .. } | simulation::Violation::Recovery { .. } => {
+            pattern(&violation.to_string())
+        }
+        simulation::Violation::Liveness { summary } => {
+            pattern(&format!("liveness: {}", summary.split(':').next().unwrap_or_default()))
+        }
+        other => other.check().to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outage_does_not_hide_a_task_that_does_not_end() {
+        let kind = |text: &str| {
+            simulated_kind(&simulation::Violation::Liveness {
+                summary: format!("5 ms after the heal {text}"),
+            })
+        };
+        let outage = kind("these processes were not served: p0 p1");
+        assert_eq!(kind("these processes were not served: p4"), outage);
+        assert_ne!(kind("this is not over: node 3 is not replaced"), outage);
+    }
+
+    #[test]
+    fn a_simulated_violation_is_a_finding_although_its_plan_cannot_be_written() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let mut times = BTreeMap::new();
+        let [_, second] =
+            [1, 2].map(|run| outcomes(Found::example(run), None, file.path(), &mut times));
+        assert!(second[0].failures[0].signature.check.starts_with("simulated: "), "{second:?}");
+        assert!(
+            second[0].command.starts_with("# the fault plan could not be saved: "),
+            "{second:?}"
+        );
+    }
+
+    #[test]
+    fn the_plans_of_three_simulated_runs_are_kept_although_they_share_a_seed() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut times = BTreeMap::new();
+        let runs =
+            (1..=5).flat_map(|run| outcomes(Found::example(run), None, folder.path(), &mut times));
+        let runs = (0..)
+            .zip(runs)
+            .map(|(second, run)| RunOutcome { ended_after: f64::from(second), ..run });
+        let findings =
+            crate::evaluation::tests::campaign(runs).evaluate(&Default::default()).findings;
+        let [finding] = &findings[..] else { panic!("they are of one kind") };
+        assert_eq!((finding.run_count(), finding.further_plans().count()), (5, 2));
+        assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 3);
+    }
+}

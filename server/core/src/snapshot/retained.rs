@@ -1,0 +1,63 @@
+//! The snapshots that are kept.
+
+use std::sync::Arc;
+
+/// Snapshots that a group keeps unless told otherwise: the newest, and one before it.
+pub const SNAPSHOTS_RETAINED: usize = 2;
+
+/// The newest snapshots of a group, oldest first.
+#[derive(Debug)]
+pub(crate) struct Retained<S: ?Sized> {
+    snapshots: Vec<Arc<S>>,
+    max: usize,
+}
+
+impl<S: ?Sized> Retained<S> {
+    /// Adds the newest one, and returns those that are not kept any more.
+    pub fn add(&mut self, newest: Arc<S>) -> Vec<Arc<S>> {
+        self.snapshots.push(newest);
+        self.keep(self.max)
+    }
+
+    /// From now on so many are kept, but at least one. Returns those that are not.
+    pub fn keep(&mut self, max: usize) -> Vec<Arc<S>> {
+        self.max = max.max(1);
+        let surplus = self.snapshots.len().saturating_sub(self.max);
+        self.snapshots.drain(..surplus).collect()
+    }
+
+    /// Gives up all of them.
+    pub(crate) fn take_all(&mut self) -> Vec<Arc<S>> {
+        std::mem::take(&mut self.snapshots)
+    }
+
+    /// Gives up this one.
+    pub fn forget(&mut self, snapshot: &Arc<S>) {
+        self.snapshots.retain(|kept| !Arc::ptr_eq(kept, snapshot));
+    }
+
+    /// Newest first.
+    pub(crate) fn newest_first(&self) -> impl Iterator<Item = &Arc<S>> {
+        self.snapshots.iter().rev()
+    }
+}
+
+/// Those that an earlier process took, oldest first. All of them stay until the next one is taken.
+impl<S> FromIterator<S> for Retained<S> {
+    fn from_iter<I: IntoIterator<Item = S>>(found: I) -> Self {
+        let snapshots = found.into_iter().map(Arc::new).collect();
+        Retained { snapshots, max: SNAPSHOTS_RETAINED }
+    }
+}
+
+impl<S: ?Sized> Default for Retained<S> {
+    fn default() -> Self {
+        Retained { snapshots: Vec::new(), max: SNAPSHOTS_RETAINED }
+    }
+}
+
+impl<S: ?Sized> Clone for Retained<S> {
+    fn clone(&self) -> Self {
+        Retained { snapshots: self.snapshots.clone(), max: self.max }
+    }
+}

@@ -1,0 +1,343 @@
+//! The state machine: applies log entries, and returns their outcomes and changes.
+
+use std::sync::Arc;
+
+use prost::Message as _;
+
+use super::locks;
+use super::overlay::Overlay;
+use super::query::{ChangeEvent, LeaseChange, LeaseStatus, Query, QueryReply};
+use super::sessions::{SessionTable, Verdict};
+use super::snapshots::{SnapshotStore, SnapshotWork};
+use super::store::{StateStore, StateStoreError};
+use super::{keys, leases, shards, txn};
+use crate::command::{
+    Command, CommandError, LogCommand, Outcome, OutcomeKind, SessionLimits, Versioned,
+};
+use crate::log_store::LogPosition;
+use crate::membership::Configuration;
+use crate::replica::{AppliedEntry, CommittedEntry};
+use crate::shard::{Segment, Sharding};
+use crate::snapshot::{ReceivedSnapshot, SnapshotSource};
+use crate::types::LogIndex;
+
+/// The configuration of a state machine. It must not contain a node's settings: everything that
+/// replicas must agree on is in the commands.
+#[derive(Debug, Clone, Default)]
+pub struct StateMachineConfig {
+    /// Has no effect: the commands say how many sessions may be open at once.
+    pub sessions_max: usize,
+}
+
+/// The state machine cannot go on.
+#[derive(Debug, thiserror::Error)]
+pub enum StateMachineError {
+    /// The store failed.
+    #[error(transparent)]
+    Store(#[from] StateStoreError),
+    /// A committed entry cannot be read.
+    #[error("entry {index}: {source}")]
+    Command {
+        /// Its log index.
+        index: LogIndex,
+        /// The error in it.
+        source: CommandError,
+    },
+    /// Entries came out of order: a mistake of the driver.
+    #[error("entry {found} was given after {applied}")]
+    Gap {
+        /// The last applied entry.
+        applied: LogIndex,
+        /// The entry that was given.
+        found: LogIndex,
+    },
+}
+
+/// The result of several entries.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Applied {
+    /// The answers of the commands, in log order.
+    pub entries: Vec<AppliedEntry>,
+    /// Leases that began and ended, in log order.
+    pub leases: Vec<LeaseChange>,
+    /// Keys that changed, in log order, and in the order of keys within an entry. Empty unless
+    /// [`StateMachine::report_events`] was called.
+    pub events: Vec<ChangeEvent>,
+}
+
+/// The deterministic state machine over a store.
+#[derive(Debug)]
+pub struct StateMachine<S> {
+    store: S,
+    sessions: SessionTable,
+    reports_events: bool,
+    outcome_bytes_max: usize,
+}
+
+impl<S: SnapshotStore> StateMachine<S> {
+    /// Takes a snapshot of the state; see [`SnapshotStore::take_snapshot`].
+    pub fn take_snapshot(
+        &mut self,
+        first: &Configuration,
+    ) -> Result<Arc<dyn SnapshotSource>, StateMachineError> {
+        Ok(self.store.take_snapshot(first)?)
+    }
+
+    /// Begins a snapshot of the state; see [`SnapshotStore::begin_snapshot`]. The returned work
+    /// reports errors.
+    pub fn begin_snapshot(&mut self, first: &Configuration) -> SnapshotWork {
+        self.store.begin_snapshot(first).unwrap_or_else(|error| Box::new(move || Err(error)))
+    }
+
+    /// From now on so many snapshots are kept.
+    pub fn keep_snapshots(&mut self, count: usize) {
+        self.store.keep_snapshots(count);
+    }
+
+    /// Goes on with the state in a snapshot; see [`SnapshotStore::install`].
+    pub fn install(&mut self, received: ReceivedSnapshot) -> Result<(), StateMachineError> {
+        self.switch(|store| store.install(received))
+    }
+}
+
+impl<S: StateStore> StateMachine<S> {
+    /// Opens the state machine on what its store holds.
+    pub fn new(store: S, _config: StateMachineConfig) -> Result<Self, StateMachineError> {
+        let sessions = SessionTable::of(&store)?;
+        Ok(StateMachine { store, sessions, reports_events: false, outcome_bytes_max: usize::MAX })
+    }
+
+    /// Goes on with the state that `install` puts into the store.
+    pub fn switch(
+        &mut self,
+        install: impl FnOnce(&mut S) -> Result<(), StateStoreError>,
+    ) -> Result<(), StateMachineError> {
+        install(&mut self.store)?;
+        self.sessions = SessionTable::of(&self.store)?;
+        Ok(())
+    }
+
+    /// From now on, says in [`Applied::events`] which keys changed.
+    pub fn report_events(&mut self) {
+        self.reports_events = true;
+    }
+
+    /// From now on, [`Self::apply`] stops after the entry with which its outcomes reach this size.
+    pub fn limit_outcomes(&mut self, bytes_max: usize) {
+        self.outcome_bytes_max = bytes_max;
+    }
+
+    /// The last applied entry.
+    pub fn applied(&self) -> LogPosition {
+        self.store.applied()
+    }
+
+    /// The revision of the current state.
+    pub fn revision(&self) -> u64 {
+        self.sharding().revision(self.applied().index.0)
+    }
+
+    /// The sharding information of the group.
+    pub fn sharding(&self) -> &Sharding {
+        self.store.sharding()
+    }
+
+    /// All living leases, by id, each as if it had just been granted.
+    pub fn living_leases(&self) -> Result<Vec<LeaseChange>, StateMachineError> {
+        let granted =
+            |(id, lease): (u64, super::Lease)| LeaseChange::Granted { id, ttl_ms: lease.ttl_ms() };
+        Ok(self.store.leases()?.into_iter().map(granted).collect())
+    }
+
+    /// The value of a key.
+    pub fn get(&self, key: &[u8]) -> Result<Option<Versioned>, StateMachineError> {
+        Ok(self.store.get(key)?)
+    }
+
+    /// Answers a question.
+    pub fn query(&self, query: &Query) -> Result<QueryReply, StateMachineError> {
+        Ok(match query {
+            Query::Get { key } if !self.sharding().owns(key) => QueryReply::WrongGroup,
+            Query::Get { key } => QueryReply::Get(self.store.get(key)?),
+            // Keys of any range are in other groups too.
+            Query::Scan { .. } if self.sharding().scattered_since().is_some() => {
+                QueryReply::WrongGroup
+            }
+            Query::Scan { range, limit, bytes_max } => {
+                let page = self.store.scan(range, *limit, *bytes_max)?;
+                QueryReply::Scan { found: page.found, more: page.more }
+            }
+            Query::Lease { id } => QueryReply::Lease(match self.store.lease(*id)? {
+                None => None,
+                Some(lease) => Some(LeaseStatus {
+                    ttl_ms: lease.ttl_ms(),
+                    keys: self.store.lease_keys(*id)?,
+                    locks: self.store.lease_locks(*id)?,
+                }),
+            }),
+            Query::Shards(query) => {
+                QueryReply::Shards(shards::answer(&self.store, &self.sessions, query)?)
+            }
+        })
+    }
+
+    /// Answers a query if the group serves these segments. A scan finds all keys that the group
+    /// stores, also those of other segments.
+    pub fn query_segments(
+        &self,
+        query: &Query,
+        segments: &[Segment],
+    ) -> Result<QueryReply, StateMachineError> {
+        match query {
+            _ if !self.sharding().owns_all(segments) => Ok(QueryReply::WrongGroup),
+            Query::Scan { range, limit, bytes_max } => {
+                let page = self.store.scan(range, *limit, *bytes_max)?;
+                Ok(QueryReply::Scan { found: page.found, more: page.more })
+            }
+            Query::Get { .. } | Query::Lease { .. } | Query::Shards(_) => self.query(query),
+        }
+    }
+
+    /// Sessions that are remembered.
+    pub fn sessions(&self) -> usize {
+        self.sessions.len()
+    }
+
+    /// The store underneath.
+    pub fn store(&self) -> &S {
+        &self.store
+    }
+
+    /// The store underneath, to be closed.
+    pub fn into_store(self) -> S {
+        self.store
+    }
+
+    /// Applies entries that follow the last applied one, in one write to the store.
+    ///
+    /// After an error the state machine must not be used any more.
+    pub fn apply(&mut self, entries: &[CommittedEntry]) -> Result<Applied, StateMachineError> {
+        let StateMachine { store, sessions, reports_events, outcome_bytes_max } = self;
+        let mut outcome_bytes = 0;
+        let mut overlay = Overlay::new(store, *reports_events);
+        let mut applied = Vec::with_capacity(entries.len());
+        for entry in entries {
+            overlay.advance(entry)?;
+            if entry.data.is_empty() {
+                continue;
+            }
+            let command = LogCommand::decode_entry(entry.data.clone())
+                .map_err(|source| StateMachineError::Command { index: entry.index, source })?;
+            let outcome = apply_one(&mut overlay, sessions, command)?;
+            outcome_bytes += outcome.encoded_len();
+            applied.push(AppliedEntry { index: entry.index, term: entry.term, outcome });
+            if outcome_bytes >= *outcome_bytes_max {
+                break;
+            }
+        }
+        let (changes, leases, events) = overlay.finish();
+        if !entries.is_empty() {
+            store.write(changes)?;
+        }
+        Ok(Applied { entries: applied, leases, events })
+    }
+}
+
+/// A [`StateMachine`] with any store.
+pub trait AnyStateMachine {
+    /// See [`StateMachine::apply`].
+    fn apply(&mut self, entries: &[CommittedEntry]) -> Result<Applied, StateMachineError>;
+
+    /// See [`StateMachine::query`].
+    fn query(&self, query: &Query) -> Result<QueryReply, StateMachineError>;
+
+    /// The store underneath.
+    fn store(&self) -> &dyn StateStore;
+
+    /// The same, to be changed; except for sessions, which the state machine also remembers.
+    fn store_mut(&mut self) -> &mut dyn StateStore;
+}
+
+impl<S: StateStore> AnyStateMachine for StateMachine<S> {
+    fn apply(&mut self, entries: &[CommittedEntry]) -> Result<Applied, StateMachineError> {
+        self.apply(entries)
+    }
+
+    fn query(&self, query: &Query) -> Result<QueryReply, StateMachineError> {
+        self.query(query)
+    }
+
+    fn store(&self) -> &dyn StateStore {
+        &self.store
+    }
+
+    fn store_mut(&mut self) -> &mut dyn StateStore {
+        &mut self.store
+    }
+}
+
+/// Applies the command of the entry at which the overlay stands, once.
+fn apply_one<S: StateStore>(
+    overlay: &mut Overlay<'_, S>,
+    sessions: &mut SessionTable,
+    log_command: LogCommand,
+) -> Result<Outcome, StateStoreError> {
+    let LogCommand { session: id, sequence, command, session_limits, .. } = log_command;
+    let limits = session_limits.unwrap_or_default();
+    let command = command.expect("decoding refuses an entry without a command");
+    let is_elsewhere = shards::is_elsewhere(overlay.sharding(), &command);
+    if id == 0 {
+        if is_elsewhere {
+            return Ok(overlay.outcome(OutcomeKind::WrongGroup));
+        }
+        return execute(overlay, sessions, limits, command);
+    }
+    match sessions.admit(overlay, id, sequence)? {
+        Verdict::Refused(kind) => Ok(overlay.outcome(kind)),
+        Verdict::Retry(outcome) => {
+            sessions.remember(overlay, id, sequence, &outcome)?;
+            Ok(outcome)
+        }
+        // Not remembered: the write may be sent to the right group.
+        Verdict::New if is_elsewhere => Ok(overlay.outcome(OutcomeKind::WrongGroup)),
+        Verdict::New => {
+            let outcome = execute(overlay, sessions, limits, command)?;
+            sessions.remember(overlay, id, sequence, &outcome)?;
+            Ok(outcome)
+        }
+    }
+}
+
+fn execute<S: StateStore>(
+    overlay: &mut Overlay<'_, S>,
+    sessions: &mut SessionTable,
+    limits: SessionLimits,
+    command: Command,
+) -> Result<Outcome, StateStoreError> {
+    match command {
+        Command::OpenSession(open) => {
+            let is_open = sessions.open(overlay, open.id, limits)?;
+            let kind = if is_open { OutcomeKind::Done } else { OutcomeKind::TooManySessions };
+            Ok(overlay.outcome(kind))
+        }
+        Command::KeepSession(keep) => {
+            let is_open = sessions.keep(overlay, keep.id)?;
+            let kind = if is_open { OutcomeKind::Done } else { OutcomeKind::SessionExpired };
+            Ok(overlay.outcome(kind))
+        }
+        Command::CloseSession(close) => {
+            sessions.close(overlay, close.id);
+            Ok(overlay.outcome(OutcomeKind::Done))
+        }
+        Command::Put(put) => keys::put(overlay, put),
+        Command::Delete(delete) => keys::delete(overlay, delete),
+        Command::CompareAndSet(cas) => keys::compare_and_set(overlay, cas),
+        Command::Append(append) => keys::append(overlay, append),
+        Command::Txn(txn) => txn::perform(overlay, txn),
+        Command::GrantLease(grant) => Ok(leases::grant(overlay, grant)),
+        Command::RevokeLease(revoke) => leases::revoke(overlay, revoke),
+        Command::Lock(lock) => locks::lock(overlay, lock),
+        Command::Unlock(unlock) => locks::unlock(overlay, unlock),
+        Command::Shards(command) => shards::perform(overlay, sessions, limits, command),
+    }
+}

@@ -1,0 +1,37 @@
+//! One step of the background scrub of a state and its snapshots; see `driver/scrub.rs`.
+
+use super::StateStoreError;
+use crate::medium::Condition;
+
+/// The limits of a step.
+#[derive(Debug, Clone, Copy)]
+pub struct ScrubStep {
+    /// The step ends after about so many bytes.
+    pub bytes_max: u64,
+    /// Has no effect: a step only reports damage.
+    pub has_peers: bool,
+    /// Then the step keeps no tables from being deleted after it has ended.
+    #[cfg_attr(not(feature = "rocksdb"), expect(dead_code, reason = "nothing is on disk"))]
+    pub is_short_of_room: bool,
+}
+
+/// The result of a step.
+#[derive(Debug, Clone, Copy)]
+pub struct ScrubProgress {
+    /// The bytes that were verified.
+    pub bytes: u64,
+    /// The number of damaged files, logs, states and snapshots that were found.
+    pub damaged: u64,
+    /// Was this the last step? The next step begins at the start again.
+    pub is_complete: bool,
+    /// The state of the log or the state that the step has read.
+    pub condition: Condition,
+}
+
+impl ScrubProgress {
+    pub const COMPLETE: ScrubProgress =
+        ScrubProgress { bytes: 0, damaged: 0, is_complete: true, condition: Condition::Intact };
+}
+
+/// A step, as work for another thread.
+pub type ScrubWork = Box<dyn FnOnce() -> Result<ScrubProgress, StateStoreError> + Send>;
