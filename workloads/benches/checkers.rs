@@ -8,7 +8,7 @@ use std::io::Cursor;
 use divan::counter::{BytesCount, ItemsCount};
 use divan::{Bencher, black_box};
 use workloads::checker::linearizable::Unlimited;
-use workloads::checker::online::Online;
+use workloads::checker::online::Watcher;
 use workloads::checker::{CheckOptions, Verdict, checker};
 use workloads::history::edn::EdnWriter;
 use workloads::history::jsonl::write_event;
@@ -155,9 +155,10 @@ fn online(bencher: Bencher<'_, '_>, concurrency: usize) {
     let history = generate(model, None, &options).expect("nothing is planted").0;
     let events: Vec<Event> = to_events(&history);
     bencher.counter(ItemsCount::new(events.len())).bench(|| {
-        let mut judge = Online::new(Value::Null);
+        let mut judge =
+            Watcher::new("register", None, &CheckOptions::default()).expect("it is known");
         for event in &events {
-            assert_eq!(judge.push(event), None, "the history is valid");
+            assert_eq!(judge.push(event), [], "the history is valid");
         }
         judge
     });

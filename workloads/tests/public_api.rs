@@ -99,7 +99,7 @@ mod paths {
         use workloads::checker::log_patterns::{
             LogFinding, LogFindings, LogPatterns, PatternError, SUSPICIOUS,
         };
-        use workloads::checker::online::{Online, Violation};
+        use workloads::checker::online::Violation;
         use workloads::checker::{
             Anomaly, Budget, CHECKERS, CheckFn, CheckerInfo, Counterexample,
             CounterexampleOperation, DOUBLECHECKS, DependencyEdge, Guarantee, Measurement, Method,

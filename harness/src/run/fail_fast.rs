@@ -1,7 +1,7 @@
 //! `--fail-fast`: checks the history during the run, and reports the first proved violation.
 //!
 //! ```text
-//! Event ──> Online: registers, at the event that proves it
+//! Event ──> Watcher: linearizable `register`, without a thread, so that a simulated run repeats
 //!      └──> a thread: all other properties, by checking the history so far again and again
 //! ```
 
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use check::promise::Part;
 use report::combined::Clients;
-use workloads::checker::online::{Online, Violation};
+use workloads::checker::online::{Violation, Watcher};
 use workloads::checker::{
     AnomalyFilter, Budget, CheckOptions, CheckerInfo, Verdict, check_filtered, checker,
     final_anomalies,
@@ -24,6 +24,8 @@ use workloads::workload::Expectation;
 const PAUSE: Duration = Duration::from_millis(100);
 /// Longest time for one check. A longer history is judged after the run only.
 const CHECK_MAX: Duration = Duration::from_secs(10);
+/// Most operations that the watcher keeps. With more, its pauses to forget would delay operations.
+const OPERATIONS_MAX: usize = 2_000;
 /// Most events that wait for a check.
 const EVENTS_MAX: usize = 1 << 20;
 
@@ -35,7 +37,9 @@ pub struct FailFast {
 /// Checks the events of one workload.
 struct WorkloadWatch {
     clients: Clients,
-    online: Option<Online>,
+    watcher: Option<Watcher>,
+    /// The time of the event at which the watcher was last probed, in nanoseconds.
+    probed: u64,
     /// None if there is nothing to check in the background, or no more.
     events: Option<SyncSender<Event>>,
     /// The violation, in a sentence.
@@ -45,9 +49,7 @@ struct WorkloadWatch {
 impl FailFast {
     /// Whether one of the expected properties can be checked during the run.
     pub fn is_possible(expectations: &[Expectation]) -> bool {
-        expectations.iter().any(|expected| {
-            Online::of(expected.model, expected.property).is_some() || repeated(expected).is_some()
-        })
+        expectations.iter().any(|expected| repeated(expected).is_some())
     }
 
     /// A check of the expected properties. None if none of them can be checked during the run.
@@ -87,13 +89,16 @@ impl WorkloadWatch {
         if !FailFast::is_possible(expectations) {
             return None;
         }
-        let online =
-            expectations.iter().find_map(|expected| Online::of(expected.model, expected.property));
-        // With few values, or with deletes, the order of equal ones takes a search.
-        let others = expectations.iter().filter(|expected| {
-            Online::of(expected.model, expected.property).is_none() || expected.model != "register"
+        // With few values, or with deletes, the search would hold up the dispatcher.
+        let (registers, others): (Vec<&Expectation>, Vec<_>) =
+            expectations.iter().partition(|expected| {
+                (expected.model, expected.property) == ("register", "linearizable")
+            });
+        let watcher = registers.first().and_then(|expected| {
+            let watcher = Watcher::new(expected.model, None, &CheckOptions::default())?;
+            Some(watcher.with_capacity(OPERATIONS_MAX))
         });
-        let checkers: Vec<_> = others.filter_map(repeated).collect();
+        let checkers: Vec<_> = others.into_iter().filter_map(repeated).collect();
         let violation = Arc::new(OnceLock::new());
         let events = (!checkers.is_empty()).then(|| {
             let (sender, receiver) = sync_channel(EVENTS_MAX);
@@ -102,13 +107,20 @@ impl WorkloadWatch {
             std::thread::spawn(move || check_repeatedly(&checkers, total, &receiver, &found));
             sender
         });
-        Some(WorkloadWatch { clients, online, events, violation })
+        Some(WorkloadWatch { clients, watcher, probed: 0, events, violation })
     }
 
     fn push(&mut self, event: &Event) {
-        if let Some(violation) = self.online.as_mut().and_then(|online| online.push(event)) {
-            // The first violation counts.
-            let _ = self.violation.set(sentence(&violation));
+        if let Some(watcher) = &mut self.watcher {
+            let mut found = watcher.push(event);
+            if Duration::from_nanos(event.time.saturating_sub(self.probed)) >= PAUSE {
+                self.probed = event.time;
+                found.extend(watcher.probe());
+            }
+            if let Some(violation) = found.first() {
+                // The first violation counts.
+                let _ = self.violation.set(sentence(violation));
+            }
         }
         // Without all events, no check would be sound.
         if let Some(events) = &self.events
@@ -204,9 +216,10 @@ mod tests {
     #[test]
     fn the_event_that_proves_a_violation_ends_the_run() {
         let mut watch = FailFast::new(workload("register").unwrap().expectations, None).unwrap();
-        for event in &notation::parse("p0 w1 ; p1 w2 ; p0 r1").unwrap() {
+        for mut event in notation::parse("p0 w1 ; p1 w2 ; p0 r1").unwrap() {
+            event.time = event.index * super::PAUSE.as_nanos() as u64;
             assert_eq!(watch.proved(), None, "{event:?}");
-            watch.push(event);
+            watch.push(&event);
         }
         let proved = watch.proved().unwrap();
         assert!(proved.starts_with("event 5 at "), "{proved}");

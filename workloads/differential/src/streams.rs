@@ -7,10 +7,10 @@ use std::sync::Arc;
 use checker::evidence::Object;
 use checker::linearizable::Unlimited;
 use checker::model::Initial;
-use checker::online::{Online, Watcher};
+use checker::online::Watcher;
 use checker::transitions::{Call, Transitions, check_transitions};
 use checker::{CHECKERS, CheckOptions, CheckerInfo, Verdict, doubt_vacuous};
-use history::{Event, Operation, Outcome, Value};
+use history::{Operation, Outcome, Value};
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -159,14 +159,6 @@ fn scripted(model: &str, rng: &mut ChaCha8Rng) -> Vec<Operation> {
     script(&text)
 }
 
-/// The verdict of `Online`, which must not be the opposite one either.
-fn online(mut judge: Online, events: &[Event]) -> Verdict {
-    for event in events {
-        judge.push(event);
-    }
-    judge.finish().verdict
-}
-
 /// Compares the history of a seed. Returns the difference, if there is one.
 fn compare(
     seed: u64,
@@ -217,7 +209,7 @@ fn compare(
     counts.invalid += u64::from(expected == Verdict::Invalid);
     counts.long += u64::from(is_decided && is_long);
     counts.undecided += u64::from(is_decided && ending.verdict == Verdict::Unknown);
-    let mut is_right = match ending.verdict {
+    let is_right = match ending.verdict {
         Verdict::Valid => expected == Verdict::Valid && violations == 0,
         Verdict::Invalid => expected == Verdict::Invalid && violations > 0,
         Verdict::Unknown => {
@@ -226,11 +218,6 @@ fn compare(
                 && (violations == 0 || expected != Verdict::Valid)
         }
     };
-    let is_register = info.is_some_and(|info| Online::of(model, info.property).is_some());
-    if is_register && options.initial.is_none() && is_decided {
-        is_right &= online(Online::endless(Value::Null), &events) == expected
-            && [expected, Verdict::Unknown].contains(&online(Online::new(Value::Null), &events));
-    }
     let property = info.map_or("", |info| info.property);
     (!is_right).then(|| {
         format!(

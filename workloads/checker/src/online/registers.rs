@@ -83,15 +83,6 @@ impl Registers {
 
     /// An operation ends. Returns the violations that were found meanwhile.
     pub(super) fn complete(&mut self, operation: Operation) -> Vec<Violation> {
-        self.end(operation, false)
-    }
-
-    /// An operation ends, and its register is judged at once.
-    pub(super) fn complete_at_once(&mut self, operation: Operation) -> Vec<Violation> {
-        self.end(operation, true)
-    }
-
-    fn end(&mut self, operation: Operation, at_once: bool) -> Vec<Violation> {
         if self.obstacle.is_some() {
             return Vec::new();
         }
@@ -104,8 +95,6 @@ impl Registers {
         let effort = Effort { budget: &StepBudget::new(QUESTIONS_MAX), is_last: false, lag };
         if record.complete(operation, &mut self.results) {
             record.judge(effort, &mut self.results);
-        } else if at_once {
-            record.probe(effort, &mut self.results);
         }
         std::mem::take(&mut self.results.violations)
     }
@@ -126,11 +115,6 @@ impl Registers {
     /// Number of stored operations.
     pub(super) fn held(&self) -> usize {
         self.records.values().map(Record::held).sum()
-    }
-
-    /// Number of remembered keys.
-    pub(super) fn keys(&self) -> usize {
-        self.records.len() + self.resting.len()
     }
 
     /// The reasons why something is not decided.

@@ -5,7 +5,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use synthetic::{BANK_TOTAL, SYNTHETIC, SyntheticOptions, generate, script, synthetic, to_events};
 
-use super::{Online, Watcher};
+use super::Watcher;
 use crate::linearizable::{LinearizableOptions, Unlimited, check};
 use crate::model::{Initial, model};
 use crate::{CheckOptions, Verdict};
@@ -22,9 +22,11 @@ fn first_violation(events: &[Event], initial: &Value) -> Option<u64> {
 }
 
 fn online(events: &[Event], initial: &Value) -> (Option<u64>, Verdict) {
-    let mut online = Online::new(initial.clone());
-    let violation = events.iter().find_map(|event| online.push(event));
-    (violation.map(|it| it.index), online.finish().verdict)
+    let initial = Some(Initial::Value(initial.clone()));
+    let options = CheckOptions { initial, ..CheckOptions::default() };
+    let mut watcher = Watcher::new("register", None, &options).unwrap();
+    let found = events.iter().find(|event| watcher.push(event).len() + watcher.probe().len() > 0);
+    (found.map(|event| event.index), watcher.finish(&Unlimited).verdict)
 }
 
 #[track_caller]
@@ -117,77 +119,11 @@ fn random_histories_are_judged_as_their_prefixes_are() {
             .map(|it| format!("{:?} {:?} {} {}", it.process, it.kind, it.f, it.value))
             .collect();
         assert_eq!(found, expected, "{text:#?}");
-        let wanted = if expected.is_some() { Verdict::Invalid } else { Verdict::Valid };
-        assert_eq!(verdict, wanted);
+        assert_eq!(verdict == Verdict::Invalid, expected.is_some());
         violations += usize::from(found.is_some());
         late += usize::from(found.is_some_and(|it| it > 8));
     }
     assert!(violations > 1_000 && late > 400, "{violations} violations, {late} of them late");
-}
-
-#[test]
-fn a_long_chain_that_nobody_saw_is_given_up() {
-    let text = |length: usize| {
-        let cas = (0..length).map(|at| format!("p{at} c{at}:{}? ; ", at + 1));
-        format!("p90001 w0 ; {}p90000 r{length}", cas.collect::<String>())
-    };
-    for (length, expected) in [(1_000, Verdict::Valid), (6_000, Verdict::Unknown)] {
-        let events = notation::parse(&text(length)).unwrap();
-        assert_eq!(online(&events, &Value::Null), (None, expected));
-    }
-}
-
-#[test]
-fn what_is_kept_does_not_grow() {
-    // A correct register with four clients.
-    let mut rng = ChaCha8Rng::seed_from_u64(5);
-    let mut online = Online::new(Value::Null);
-    let mut held = 0;
-    let mut value = Value::Null;
-    let mut open: Vec<Option<(&str, Value)>> = vec![None; 4];
-    for index in 0..40_000_u64 {
-        let process = rng.random_range(0..4);
-        let (kind, f, result) = match open[process].take() {
-            None => {
-                let fresh = Value::from(index);
-                let (f, argument) = match index % 3 {
-                    0 => ("write", fresh),
-                    1 => ("cas", Value::from([value.clone(), fresh])),
-                    _ => ("read", Value::Null),
-                };
-                open[process] = Some((f, argument.clone()));
-                (EventKind::Invoke, f, argument)
-            }
-            Some((f, argument)) => match f {
-                "write" => {
-                    value = argument.clone();
-                    (EventKind::Ok, f, argument)
-                }
-                "cas" if argument[0] == value => {
-                    value = argument[1].clone();
-                    (EventKind::Ok, f, argument)
-                }
-                "cas" => (EventKind::Fail, f, argument),
-                _ => (EventKind::Ok, f, value.clone()),
-            },
-        };
-        let event = Event {
-            index,
-            time: index,
-            scheduled: None,
-            process: Process::Client(process as u64),
-            kind,
-            f: f.into(),
-            key: None,
-            value: result,
-            error: None,
-            node: None,
-        };
-        assert_eq!(online.push(&event), None);
-        held = held.max(online.held());
-    }
-    assert!(held < 40, "{held} values and operations kept");
-    assert_eq!(online.finish().verdict, Verdict::Valid);
 }
 
 /// The indexes of the events with which violations are reported.

@@ -13,12 +13,12 @@ use std::sync::Arc;
 use history::{Event, Operation, Outcome, Pairing, ProcessReuse, Value};
 use rustc_hash::FxHashSet;
 
+use super::Violation;
 use super::collections::Collections;
 use super::objects::Objects;
 use super::open::{OpenOperations, Paired};
 use super::registers::Registers;
 use super::windows::Windows;
-use super::{Online, Violation};
 use crate::linearizable::StepBudget;
 use crate::model::Initial;
 use crate::transitions::{Transitions, check_transitions, known};
@@ -28,7 +28,7 @@ use crate::{
 };
 
 /// Number of operations up to which a stream is judged as a whole.
-pub(super) const CAPACITY: usize = 100_000;
+const CAPACITY: usize = 100_000;
 /// Most questions to the budget of a check before the stream ends.
 const QUESTIONS_MAX: u64 = 2_000;
 const NO_OBSERVATION: &str = "no operation returned anything to compare";
@@ -94,7 +94,7 @@ impl Watcher {
         let info = checker(model, property)?;
         let judge = if info.property != "linearizable" {
             Judge::Windows(Box::new(Windows::new(info, options.clone(), CAPACITY)?))
-        } else if Online::of(model, info.property).is_some() {
+        } else if matches!(model, "register" | "cas-register" | "kv") {
             let initial = options.initial.clone().unwrap_or(Initial::Value(Value::Null));
             Judge::Registers(Box::new(Registers::new(initial, CAPACITY)))
         } else if let Some(collections) = Collections::new(model, info, options) {
