@@ -79,18 +79,14 @@ pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
 /// Drops the cached pages of all files below a directory, so that ordinary reads see their damage.
 #[cfg(feature = "rocksdb")]
 pub(crate) fn drop_cache(directory: &Path) {
-    for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {
-        match entry.file_type() {
-            Ok(kind) if kind.is_dir() => drop_cache(&entry.path()),
-            #[cfg(target_os = "linux")]
-            Ok(kind) if kind.is_file() => {
-                if let Ok(file) = File::open(entry.path()) {
-                    let descriptor = std::os::fd::AsRawFd::as_raw_fd(&file);
-                    // SAFETY: the descriptor is open, and the call uses no memory of this process.
-                    unsafe { libc::posix_fadvise(descriptor, 0, 0, libc::POSIX_FADV_DONTNEED) };
-                }
-            }
-            Ok(_) | Err(_) => {}
+    #[cfg(target_os = "linux")]
+    for entry in walkdir::WalkDir::new(directory).into_iter().flatten() {
+        if entry.file_type().is_file()
+            && let Ok(file) = File::open(entry.path())
+        {
+            let descriptor = std::os::fd::AsRawFd::as_raw_fd(&file);
+            // SAFETY: the descriptor is open, and the call uses no memory of this process.
+            unsafe { libc::posix_fadvise(descriptor, 0, 0, libc::POSIX_FADV_DONTNEED) };
         }
     }
 }

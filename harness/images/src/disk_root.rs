@@ -93,19 +93,12 @@ fn is_data_file(place: &Path) -> io::Result<bool> {
 }
 
 fn is_small(place: &Path) -> io::Result<bool> {
-    let mut unread = vec![place.to_owned()];
-    let mut entries = 0;
     let mut bytes = 0;
-    while let Some(place) = unread.pop() {
-        let metadata = place.symlink_metadata()?;
-        if metadata.is_dir() {
-            for entry in fs::read_dir(place)?.take(ENTRIES_MAX + 1) {
-                unread.push(entry?.path());
-                entries += 1;
-            }
-        } else {
-            bytes += metadata.len();
-        }
+    for (entries, entry) in
+        walkdir::WalkDir::new(place).follow_root_links(false).into_iter().enumerate()
+    {
+        let metadata = entry?.metadata()?;
+        bytes += if metadata.is_dir() { 0 } else { metadata.len() };
         if entries > ENTRIES_MAX || bytes > BYTES_MAX {
             return Ok(false);
         }

@@ -24,17 +24,11 @@ impl DataMeter {
         }
         self.bytes = 0;
         let mut entries = 0;
-        let mut folders = vec![folder.to_owned()];
-        while let Some(folder) = folders.pop() {
-            // The node may remove anything meanwhile.
-            for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
-                entries += 1;
-                match entry.metadata() {
-                    Ok(metadata) if metadata.is_dir() => folders.push(entry.path()),
-                    Ok(metadata) => self.bytes += metadata.len().min(metadata.blocks() * BLOCK),
-                    Err(_) => {}
-                }
-            }
+        // The node may remove anything meanwhile.
+        for entry in walkdir::WalkDir::new(folder).min_depth(1).into_iter().flatten() {
+            entries += 1;
+            let file = entry.metadata().ok().filter(|metadata| !metadata.is_dir());
+            self.bytes += file.map_or(0, |file| file.len().min(file.blocks() * BLOCK));
         }
         self.samples_to_skip = entries / ENTRIES_PER_SAMPLE;
         self.bytes

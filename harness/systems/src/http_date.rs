@@ -6,13 +6,10 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use platform::real_time;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::ClockReading;
+use super::{ClockReading, http};
 
-/// Size limit for the headers of a response.
-const HEAD_BYTES_MAX: u64 = 16 << 10;
 /// Time limit of a request.
 const PATIENCE: Duration = Duration::from_secs(1);
 /// Half of the resolution of the header, in nanoseconds.
@@ -33,25 +30,16 @@ fn reading(asked: i64, answered: i64, second: i64) -> ClockReading {
 
 /// The date of one response (nanoseconds since 1970).
 async fn date(address: SocketAddr, path: &str) -> Option<i64> {
-    let mut stream = TcpStream::connect(address).await.ok()?;
-    let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).await.ok()?;
-    let mut answer = Vec::new();
-    stream.take(HEAD_BYTES_MAX).read_to_end(&mut answer).await.ok()?;
-    date_of(&String::from_utf8_lossy(&answer))
+    let stream = TcpStream::connect(address).await.ok()?;
+    let (request, host) = (format!("GET {path}"), format!("Host: {address}\r\n"));
+    date_of(&http::head_and_body(stream, &request, &host, "").await.ok()?.0)
 }
 
-/// Parses the header `Date` of a response.
-fn date_of(answer: &str) -> Option<i64> {
-    let head = answer.split("\r\n\r\n").next()?;
-    let header = |line: &str| {
-        let (name, value) = line.split_once(':')?;
-        name.eq_ignore_ascii_case("date").then(|| value.trim().to_owned())
-    };
-    let text = head.split("\r\n").find_map(header)?;
-    let parsed = jiff::fmt::strtime::parse("%a, %d %b %Y %H:%M:%S GMT", &text).ok()?;
-    let time = parsed.to_datetime().ok()?.to_zoned(jiff::tz::TimeZone::UTC).ok()?;
-    i64::try_from(time.timestamp().as_nanosecond()).ok()
+/// Parses the header `Date` in the head of a response.
+fn date_of(head: &str) -> Option<i64> {
+    let mut headers = head.lines().filter_map(|line| line.split_once(':'));
+    let (_, text) = headers.find(|(name, _)| name.eq_ignore_ascii_case("date"))?;
+    jiff::fmt::rfc2822::parse(text.trim()).ok()?.timestamp().as_nanosecond().try_into().ok()
 }
 
 #[cfg(test)]
@@ -71,9 +59,8 @@ mod tests {
     #[test]
     fn the_date_is_found_among_the_headers() {
         let answer = "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\n\
-                      date: Thu, 01 Jan 1970 00:01:40 GMT\r\n\r\nDate: never";
+                      date: Thu, 01 Jan 1970 00:01:40 GMT";
         assert_eq!(date_of(answer), Some(100_000_000_000));
-        assert_eq!(date_of("HTTP/1.1 200 OK\r\n\r\nDate: Thu, 01 Jan 1970 00:01:40 GMT"), None);
         assert_eq!(date_of("HTTP/1.1 200 OK\r\nDate: soon\r\n\r\n"), None);
     }
 }

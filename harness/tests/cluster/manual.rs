@@ -35,18 +35,12 @@ fn read(path: &Path) -> String {
 
 /// The files below a folder, without the output of builds and runs.
 fn files(folder: &Path) -> Vec<PathBuf> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir(folder).expect("the checkout is readable").flatten() {
-        let path = entry.path();
-        let kind = entry.file_type().expect("the checkout is readable");
-        if kind.is_file() {
-            found.push(path);
-        } else if kind.is_dir() && !path.ends_with("target") && !path.ends_with("results") {
-            found.extend(files(&path));
-        }
-    }
-    found.sort();
-    found
+    let entries = walkdir::WalkDir::new(folder).min_depth(1).sort_by_file_name().into_iter();
+    entries
+        .filter_entry(|entry| entry.file_name() != "target" && entry.file_name() != "results")
+        .map(|entry| entry.expect("the checkout is readable"))
+        .filter_map(|entry| entry.file_type().is_file().then(|| entry.into_path()))
+        .collect()
 }
 
 fn pages(folder: &str) -> Vec<PathBuf> {

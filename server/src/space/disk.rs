@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use std::{fs, io, thread};
+use std::{io, thread};
 
 use crate::metrics::Metrics;
 use crate::removal::ASIDE;
@@ -112,20 +112,10 @@ fn file_system(path: &Path) -> Option<FileSystem> {
 /// The size of all files below a directory. A file with several names counts once, because
 /// snapshots share files with their state. Files that vanish meanwhile are left out.
 fn directory_bytes(directory: &Path) -> u64 {
-    let mut directories = vec![directory.to_owned()];
     let mut counted = BTreeSet::new();
-    let mut bytes = 0;
-    while let Some(directory) = directories.pop() {
-        for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
-            let Ok(metadata) = entry.metadata() else { continue };
-            if metadata.is_dir() {
-                directories.push(entry.path());
-            } else if counted.insert(metadata.ino()) {
-                bytes += metadata.len();
-            }
-        }
-    }
-    bytes
+    let entries = walkdir::WalkDir::new(directory).min_depth(1).into_iter().flatten();
+    let files = entries.flat_map(|entry| entry.metadata()).filter(|file| !file.is_dir());
+    files.filter(|file| counted.insert(file.ino())).map(|file| file.len()).sum()
 }
 
 #[cfg(test)]
@@ -144,10 +134,10 @@ mod tests {
     fn a_file_that_a_snapshot_shares_counts_once() {
         let directory = tempfile::tempdir().unwrap();
         let path = |name| directory.path().join(name);
-        fs::create_dir(path("snapshot")).unwrap();
-        fs::write(path("shared"), [0; 100]).unwrap();
-        fs::hard_link(path("shared"), path("snapshot/shared")).unwrap();
-        fs::write(path("snapshot/own"), [0; 10]).unwrap();
+        std::fs::create_dir(path("snapshot")).unwrap();
+        std::fs::write(path("shared"), [0; 100]).unwrap();
+        std::fs::hard_link(path("shared"), path("snapshot/shared")).unwrap();
+        std::fs::write(path("snapshot/own"), [0; 10]).unwrap();
         assert_eq!(directory_bytes(directory.path()), 110);
     }
 }

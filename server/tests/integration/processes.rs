@@ -247,14 +247,7 @@ async fn a_log_file_that_was_cut_is_refused() {
 }
 
 pub(crate) fn files_named(directory: &Path, start: &str) -> Vec<PathBuf> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir(directory).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() {
-            found.extend(files_named(&path, start));
-        } else if path.file_name().unwrap().to_str().unwrap().starts_with(start) {
-            found.push(path);
-        }
-    }
-    found
+    let entries = walkdir::WalkDir::new(directory).into_iter().map(Result::unwrap);
+    let named = entries.filter(|entry| entry.file_name().to_str().unwrap().starts_with(start));
+    named.map(walkdir::DirEntry::into_path).filter(|path| !path.is_dir()).collect()
 }

@@ -124,13 +124,9 @@ async fn start(disks_mib: &[u64]) -> (Vec<Machine>, Vec<String>) {
 }
 
 fn largest_file(directory: &Path) -> u64 {
-    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    let size = |entry: fs::DirEntry| match entry.metadata() {
-        Ok(metadata) if metadata.is_dir() => largest_file(&entry.path()),
-        Ok(metadata) => metadata.len(),
-        Err(_) => 0,
-    };
-    entries.map(size).max().unwrap_or(0)
+    let entries =
+        walkdir::WalkDir::new(directory).into_iter().flatten().flat_map(|entry| entry.metadata());
+    entries.filter(|file| file.is_file()).map(|file| file.len()).max().unwrap_or(0)
 }
 
 #[tokio::main]

@@ -1,6 +1,6 @@
 //! Damage to a file that is not being written. It can be repaired until the file is written again.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
@@ -161,14 +161,12 @@ pub(super) fn window(offset: u64, size: u64) -> (u64, u64) {
 /// Collects old files that are not empty, with their sizes.
 fn collect(directory: &Path, files: &mut Vec<(PathBuf, u64)>) -> io::Result<()> {
     let now = SystemTime::now();
-    for entry in fs::read_dir(directory)? {
+    for entry in walkdir::WalkDir::new(directory) {
         let entry = entry?;
         let metadata = entry.metadata()?;
         let age = now.duration_since(metadata.modified()?).unwrap_or_default();
-        if metadata.is_dir() {
-            collect(&entry.path(), files)?;
-        } else if metadata.is_file() && metadata.len() > 0 && age >= AT_REST {
-            files.push((entry.path(), metadata.len()));
+        if metadata.is_file() && metadata.len() > 0 && age >= AT_REST {
+            files.push((entry.into_path(), metadata.len()));
         }
     }
     Ok(())
@@ -176,6 +174,8 @@ fn collect(directory: &Path, files: &mut Vec<(PathBuf, u64)>) -> io::Result<()> 
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use rand::SeedableRng;
 
     use super::*;

@@ -247,16 +247,10 @@ pub(super) fn file_names(data: &Path) -> io::Result<Vec<PathBuf>> {
 /// All files and folders below a folder, those that changed last first.
 fn list(data: &Path) -> io::Result<Vec<Entry>> {
     let mut entries = Vec::new();
-    let mut folders = vec![data.to_owned()];
-    while let Some(folder) = folders.pop() {
-        for entry in unless_gone(fs::read_dir(folder))?.into_iter().flatten() {
-            let path = entry?.path();
-            let Some(metadata) = unless_gone(fs::symlink_metadata(&path))? else { continue };
-            if metadata.is_dir() {
-                folders.push(path.clone());
-            }
-            entries.push(Entry { path, metadata });
-        }
+    for entry in walkdir::WalkDir::new(data).min_depth(1) {
+        let entry =
+            entry.and_then(|it| Ok(Entry { metadata: it.metadata()?, path: it.into_path() }));
+        entries.extend(unless_gone(entry.map_err(io::Error::from))?);
     }
     entries.sort_by_cached_key(|entry| {
         let changed = entry.metadata.modified().unwrap_or(SystemTime::UNIX_EPOCH);

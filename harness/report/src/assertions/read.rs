@@ -185,17 +185,11 @@ impl Assertions {
 /// The ordinary files in the folder and in its subfolders, in the order of their names.
 fn files(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
-    let mut folders = vec![folder.to_owned()];
-    while let Some(current) = folders.pop() {
-        for entry in std::fs::read_dir(&current)? {
-            let entry = entry?;
-            let kind = entry.file_type()?;
-            let path = entry.path();
-            if kind.is_dir() && current == folder {
-                folders.push(path);
-            } else if kind.is_file() && path.extension().is_some_and(|end| end == "jsonl") {
-                files.push(path);
-            }
+    for entry in walkdir::WalkDir::new(folder).max_depth(2) {
+        let entry = entry?;
+        if entry.file_type().is_file() && entry.path().extension().is_some_and(|end| end == "jsonl")
+        {
+            files.push(entry.into_path());
         }
     }
     files.sort();

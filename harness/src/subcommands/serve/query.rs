@@ -1,7 +1,5 @@
 //! Parses the query of an address: `?q=kill&verdict=invalid&a=RUN&a=RUN`.
 
-use percent_encoding::percent_decode_str;
-
 /// Most pairs of name and value in a query; further ones are ignored.
 const PAIRS_MAX: usize = 500;
 
@@ -14,14 +12,8 @@ pub(super) struct Query {
 impl Query {
     /// Parses the part of an address after the question mark.
     pub(super) fn parse(text: &str) -> Query {
-        let pairs = text
-            .split('&')
-            .filter(|pair| !pair.is_empty())
-            .take(PAIRS_MAX)
-            .map(|pair| pair.split_once('=').unwrap_or((pair, "")))
-            .map(|(name, value)| (decoded(name), decoded(value)))
-            .collect();
-        Query { pairs }
+        let pairs = form_urlencoded::parse(text.as_bytes()).into_owned();
+        Query { pairs: pairs.take(PAIRS_MAX).collect() }
     }
 
     /// The first value of this name; empty if there is none.
@@ -34,11 +26,6 @@ impl Query {
     pub(super) fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
         self.pairs.iter().filter(move |(known, _)| known == name).map(|(_, value)| value.as_str())
     }
-}
-
-/// Decodes a value as browsers encode forms.
-fn decoded(text: &str) -> String {
-    percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned()
 }
 
 #[cfg(test)]
@@ -58,6 +45,6 @@ mod tests {
         let odd = "register-kill+pause/2026 \"<x>&%";
         let written = crate::render::page::encode_path(odd);
         assert!(!written.contains(['"', '<', '&', ' ']));
-        assert_eq!(percent_decode_str(&written).decode_utf8_lossy(), odd);
+        assert_eq!(percent_encoding::percent_decode_str(&written).decode_utf8_lossy(), odd);
     }
 }

@@ -30,7 +30,6 @@ pub(crate) mod storage;
 mod template_check;
 #[cfg(test)]
 mod tests;
-mod typed_settings;
 mod version;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,7 +1,7 @@
 //! The variables of templates, and the rendering of texts and commands with them.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
@@ -17,7 +17,7 @@ use serde_json::json;
 use super::mistake::Mistake;
 use super::sections::{Argument, Group, Scalar};
 use super::services::Declared;
-use super::{Adapter, Syntax, placeholders, typed_settings};
+use super::{Adapter, Syntax, placeholders};
 use crate::{NodeContext, Settings, SystemOptions, installed};
 
 /// Most instructions of one template, and most arguments of one command.
@@ -48,7 +48,6 @@ static ENVIRONMENT: LazyLock<Environment<'static>> = LazyLock::new(|| {
             .map_err(|error| Error::new(ErrorKind::InvalidOperation, error.to_string()))
     });
     environment.add_filter("map", checked_map);
-    environment.add_filter(typed_settings::FILTER, typed_settings::typed);
     environment.add_test("older", |version: &str, than: &str| installed::is_older(version, than));
     environment
 });
@@ -77,8 +76,6 @@ fn checked_map(
 pub(crate) struct Scope<'a> {
     adapter: &'a Adapter,
     variables: BTreeMap<String, Value>,
-    /// The settings whose chosen value was declared as a number or a boolean.
-    typed: BTreeSet<String>,
 }
 
 /// A node, as templates see it.
@@ -113,7 +110,7 @@ pub(crate) fn by_name<'a, T: Clone>(
 impl<'a> Scope<'a> {
     /// The variables that do not depend on a run.
     pub(crate) fn new(adapter: &'a Adapter) -> Scope<'a> {
-        Scope { adapter, variables: BTreeMap::new(), typed: BTreeSet::new() }
+        Scope { adapter, variables: BTreeMap::new() }
             .with_services()
             .with("here", text_of(&adapter.here))
             .with("harness", text_of(platform::own_process::own_binary()))
@@ -185,14 +182,16 @@ impl<'a> Scope<'a> {
         self
     }
 
-    pub(crate) fn with_settings(mut self, settings: &Settings) -> Scope<'a> {
-        let is_typed = |&(name, chosen): &(&str, &str)| {
-            let declared = self.adapter.declared_settings.get(name);
-            let mut values = declared.into_iter().flat_map(|setting| &setting.get_ref().values);
-            values.any(|value| value.text == chosen && !value.is_string)
-        };
-        self.typed = by_name(settings.iter().filter(is_typed)).into_keys().collect();
-        self.with("settings", by_name(settings.iter()))
+    /// Adds the settings. A value that is declared as a number or a boolean has that type.
+    pub(crate) fn with_settings(self, settings: &Settings) -> Scope<'a> {
+        let declared = &self.adapter.declared_settings;
+        let typed = settings.iter().map(|(name, chosen)| {
+            let mut values = declared.get(name).into_iter().flat_map(|it| &it.get_ref().values);
+            let is_typed = values.any(|value| value.text == chosen && !value.is_string);
+            let value = serde_json::from_str(chosen).ok().filter(|_| is_typed);
+            (name, value.unwrap_or_else(|| json!(chosen)))
+        });
+        self.with("settings", by_name(typed))
     }
 
     /// Adds the settings and the options of a run.
@@ -277,19 +276,12 @@ impl<'a> Scope<'a> {
     }
 
     pub(crate) fn text(&self, field: &str, text: &str) -> Result<String, Mistake> {
-        let template = self.template(text);
-        let source = typed_settings::in_template(&template, &self.typed);
-        let rendered = ENVIRONMENT.render_str(&source, self.context());
+        let rendered = ENVIRONMENT.render_str(&self.template(text), self.context());
         rendered.map_err(|error| Mistake::new(field, reason(error)))
     }
 
     pub(super) fn evaluate(&self, field: &str, text: &str) -> Result<Value, Mistake> {
-        self.value_of(field, text, false)
-    }
-
-    fn value_of(&self, field: &str, text: &str, is_condition: bool) -> Result<Value, Mistake> {
-        let source = typed_settings::in_expression(text, &self.typed, is_condition);
-        let expression = ENVIRONMENT.compile_expression_owned(source);
+        let expression = ENVIRONMENT.compile_expression_owned(text.to_owned());
         match expression.and_then(|expression| expression.eval(self.context())) {
             Ok(value) if value.is_undefined() => {
                 Err(Mistake::new(field, format!("`{text}` is not defined")))
@@ -301,7 +293,7 @@ impl<'a> Scope<'a> {
     /// Whether the `if` of the table `field` holds; a table without one always does.
     pub(crate) fn holds(&self, field: &str, condition: Option<&str>) -> Result<bool, Mistake> {
         let Some(condition) = condition else { return Ok(true) };
-        Ok(self.value_of(&format!("{field}.if"), condition, true)?.is_true())
+        Ok(self.evaluate(&format!("{field}.if"), condition)?.is_true())
     }
 
     /// Renders a command. Each template gives one argument, whatever its values hold.

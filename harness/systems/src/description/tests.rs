@@ -325,27 +325,24 @@ quoted.values = ["0"]
 "#;
 
 #[test]
-fn settings_have_their_type_in_conditions_and_still_equal_their_text() {
+fn settings_have_their_declared_type() {
     let adapter = Trial::read(format!("{FILE}{TYPED}")).unwrap().adapter;
     let settings = Settings::parse("write-concern=1", adapter.settings()).unwrap();
-    let scope = Scope::new(&adapter).with_settings(&settings).with("nodes", 3).with("text", "64");
+    let scope = Scope::new(&adapter).with_settings(&settings).with("nodes", 3);
     let true_ones = [
         "settings.size",
         "settings.quoted",
-        "settings.sync == false and settings.sync == 'false' and settings.sync is false",
-        "settings.size == 64 and settings.size == \"64\" and '64' == settings.size",
-        "settings.size == text and (settings.size) == '6' ~ 4",
+        "settings.sync == false and settings.sync is false",
+        "settings.size == 64 and settings.size | string == '64'",
         "settings.size < 100 and 100 > settings.size and settings.size >= nodes * 2",
         "settings['few-bytes'] < settings.size and settings.few_bytes + 1 == 10",
         "settings.size > settings.few_bytes * 7 and settings.size % 2 == 0",
-        "settings.size in [1, 64] and settings.size in ['64'] and settings.size not in [1]",
+        "settings.size in [1, 64] and settings.size not in [1]",
         "settings.size is even and settings.size is not gt(100)",
         "settings.size is integer and range(settings.few_bytes) | length == 9",
-        "settings.share < 1 and settings.share == '0.5'",
-        "settings.write_concern == 1 and settings.write_concern == '1'",
-        "settings.size | int == 64 and settings.size | length == 2 and '6' in settings.size",
-        "settings.size + 'k' == '64k' and settings.sync ~ '' == 'false'",
-        "settings.none == settings.quoted and {'64': true}[settings.size]",
+        "settings.share < 1 and settings.share == 0.5",
+        "settings.write_concern == 1",
+        "settings.size | int == 64 and settings.size ~ 'k' == '64k'",
     ];
     let false_ones = [
         "settings.sync",
@@ -355,7 +352,7 @@ fn settings_have_their_type_in_conditions_and_still_equal_their_text() {
         "settings.sync | default(true)",
         "settings.sync | bool",
         "settings.sync != false or settings.sync == 'true'",
-        "settings.size > 100 or settings.size != '64'",
+        "settings.size > 100 or settings.size == '64'",
         "settings.quoted == 0",
     ];
     for (conditions, expected) in [(&true_ones[..], true), (&false_ones[..], false)] {
@@ -369,15 +366,8 @@ fn settings_have_their_type_in_conditions_and_still_equal_their_text() {
     }
     for (template, expected) in [
         ("{{ settings.sync }} {{- settings.share -}} {{ settings.size ~ 'k' }}", "false0.564k"),
-        ("{{ {'a': {'b': settings.size}} | json }}", r#"{"a":{"b":"64"}}"#),
-        ("{{ [settings.sync, settings.size] | join(',') }}", "false,64"),
-        ("{{ 'on' if settings.sync else settings.sync ~ '!' }}", "false!"),
-        ("{% set sync = settings.sync %}{{ sync if not sync and sync == 'false' }}", "false"),
-        (
-            "it's {{ 'if settings.sync }}' }} if settings.sync",
-            "it's if settings.sync }} if settings.sync",
-        ),
-        ("{# ' #}{% raw %}{{ not settings.sync }}{% endraw %}", "{{ not settings.sync }}"),
+        ("{{ {'a': {'b': settings.size}} | json }}", r#"{"a":{"b":64}}"#),
+        ("{{ '--sync=' ~ settings.sync | json }}", "--sync=false"),
     ] {
         assert_eq!(scope.text("", template).ok().as_deref(), Some(expected), "{template}");
     }

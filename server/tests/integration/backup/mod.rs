@@ -143,18 +143,12 @@ async fn assert_keys(client: &mut Client, count: usize) {
 
 /// The size and the checksum of every file below a directory, and its directories.
 fn tree(directory: &Path) -> BTreeMap<PathBuf, Option<(usize, u32)>> {
-    let mut found = BTreeMap::new();
-    for entry in fs::read_dir(directory).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() {
-            found.extend(tree(&path));
-            found.insert(path, None);
-        } else {
-            let bytes = fs::read(&path).unwrap();
-            found.insert(path, Some((bytes.len(), crc32c::crc32c(&bytes))));
-        }
-    }
-    found
+    let content = |path: PathBuf| {
+        let bytes = path.is_file().then(|| fs::read(&path).unwrap());
+        (path, bytes.map(|bytes| (bytes.len(), crc32c::crc32c(&bytes))))
+    };
+    let entries = walkdir::WalkDir::new(directory).min_depth(1).into_iter();
+    entries.map(|entry| content(entry.unwrap().into_path())).collect()
 }
 
 /// Starts to add a group, which keys with a lease hold up. Returns the lease.
