@@ -18,7 +18,9 @@ pub(super) fn unpack(mut source: Source<'_>) -> Result<Source<'_>, ReadError> {
     }
     let decoder = DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(source);
     let mut text = BufReader::new(decoder);
-    if text.fill_buf().map_err(failed)?.iter().take(16).any(|&byte| byte == 0) {
+    let mut beginning = Vec::new();
+    text.by_ref().take(16).read_to_end(&mut beginning).map_err(failed)?;
+    if beginning.contains(&0) {
         return Err(ReadError::UnknownFormat {
             line: 1,
             got: "binary data".to_owned(),
@@ -26,7 +28,7 @@ pub(super) fn unpack(mut source: Source<'_>) -> Result<Source<'_>, ReadError> {
                 other than gzip; in a store of Jepsen, use history.edn",
         });
     }
-    Ok(Box::new(text))
+    Ok(Box::new(io::Cursor::new(beginning).chain(text)))
 }
 
 /// Decodes a small file as a history would be. Its lines end with a newline alone.

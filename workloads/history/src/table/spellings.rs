@@ -91,7 +91,7 @@ impl Spellings {
     /// The value of a field, with null for a marker.
     pub(super) fn value(&mut self, cells: &Cells<'_>, field: &str) -> Result<Value, ReadError> {
         let (text, value) = (cells.text(field), cells.value(field)?);
-        if !has_marker(&value) {
+        if !is_marker(text) && !has_marker(&value) {
             return Ok(value);
         }
         if !is_marker(text) || field == "value" && STORING.contains(&cells.function()) {
