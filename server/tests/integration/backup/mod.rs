@@ -4,6 +4,7 @@ mod damage;
 mod recover;
 mod restore;
 mod salvage;
+mod stored;
 mod survivors;
 mod upgrade;
 mod verify;
