@@ -6,12 +6,11 @@ use clap::Parser;
 use nemesis::fault::{FAULTS, parse_faults};
 use planted_bugs::{BUGS, benchmark};
 use report::exit_code;
+use runner::run::RunSpec;
+use runner::run::prepare::resolved::ResolvedRun;
+use runner::scenario::Scenario;
 use workloads::registry::WORKLOADS;
 use workloads::workload::Expectation;
-
-use crate::run::RunSpec;
-use crate::run::prepare::resolved::ResolvedRun;
-use crate::scenario::Scenario;
 
 const FAULTS_PAGE: &str = include_str!("../../docs/reference/faults.md");
 const HISTORIES: &str = include_str!("../../docs/reference/histories.md");

@@ -51,8 +51,6 @@ pub use runner::run::{Finished, RunSpec};
 pub use runner::scenario;
 pub use runner::usage::BadUsage;
 pub use {report, systems, workloads};
-use campaign::{acceptance, crash_points, executor, explain, search, suites};
-use runner::{host, run, usage};
 
 pub use self::cli::main;
 pub use self::library::{Registry, main_with};
@@ -71,10 +69,11 @@ pub mod spec {
     pub use ::nemesis::plan::Program as FaultOrder;
     pub use ::platform::disk::DiskModel;
     pub use ::platform::{FabricChoice, PlatformChoice};
+    pub use ::report::figures::Limit;
     pub use ::systems::setup::SetupSpec;
     pub use ::systems::{FsyncMode, ReadMode, StorageMode};
 
-    pub use crate::explain::rerun::RerunOptions;
-    pub use crate::run::spec::{Ending, FinalReads, FirstStart, World};
-    pub use crate::scenario::Step;
+    pub use campaign::explain::rerun::RerunOptions;
+    pub use runner::run::spec::{Ending, FinalReads, FirstStart, World};
+    pub use runner::scenario::Step;
 }

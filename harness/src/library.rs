@@ -20,20 +20,18 @@ use systems::{System, SystemOptions};
 use workloads::checker::CheckerInfo;
 use workloads::history::effect::{Effect, Effects};
 use workloads::workload::{Interface, Workload};
+use campaign::executor::child_runs::ChildRuns;
+use campaign::explain::Verbosity;
+use campaign::explain::shrink::{ShrinkSpec, Shrunk, shrink};
+use campaign::explain::why::{Explained, WhySpec, why};
+use campaign::search::{self, HuntSpec, Hunted};
+use runner::embedded::{CAN_RUN, TASK};
+use runner::run::command_line::{self, EMBEDDED};
+use runner::run::prepare::resolved::ResolvedRun;
+use runner::run::{Finished, RunSpec};
+use runner::usage::{BadUsage, bad_usage};
 
 use crate::cli::{guarded, unreadable_run};
-use crate::executor::child_runs::ChildRuns;
-use crate::explain::Verbosity;
-use crate::explain::shrink::{ShrinkSpec, Shrunk, shrink};
-use crate::explain::why::{Explained, WhySpec, why};
-use runner::embedded::{CAN_RUN, TASK};
-use crate::run::prepare::resolved::ResolvedRun;
-use crate::run::process::command_line::{self, EMBEDDED};
-use crate::run::{Finished, RunSpec};
-use crate::search::{self, HuntSpec, Hunted};
-use crate::usage::{BadUsage, bad_usage};
-
-
 
 /// The clients, workloads and checkers that a program adds to the built-in ones.
 ///
@@ -185,7 +183,7 @@ fn work_for_parent(registry: Registry, task: &str) -> anyhow::Result<i32> {
     match serde_json::from_str(task).map_err(bad_usage)? {
         Task::Run(spec) => {
             let run = ResolvedRun::resolve_own(spec.quiet(true).json(false))?;
-            let (finished, tally) = crate::executor::earlier_runs::and_main_run(run)?;
+            let (finished, tally) = campaign::executor::earlier_runs::and_main_run(run)?;
             answer(&finished, &tally)
         }
         Task::Hunt(spec) => search::hunt(&spec).and_then(|hunted| answer(&hunted, &hunted.tally)),
@@ -203,4 +201,3 @@ fn work_for_parent(registry: Registry, task: &str) -> anyhow::Result<i32> {
         }
     }
 }
-

@@ -11,10 +11,9 @@ use serde::de::{
     self, DeserializeOwned, DeserializeSeed, Deserializer, IntoDeserializer, MapAccess, Visitor,
 };
 use serde_json::{Map, Value, json};
-
-use crate::acceptance::Entry;
-use crate::run::RunSpec;
-use crate::scenario::Scenario;
+use campaign::acceptance::Entry;
+use runner::run::RunSpec;
+use runner::scenario::Scenario;
 
 /// Some types contain themselves.
 const DEPTH_MAX: usize = 8;
@@ -200,7 +199,7 @@ fn the_schemas_of_scenarios_and_suites_are_current() {
     let mut scenario = schema::<Scenario>(&[]);
     scenario["properties"]["options"] = options();
     assert_stored("scenario", scenario);
-    let mut suite = schema::<crate::suites::definition::File>(&[]);
+    let mut suite = schema::<campaign::suites::definition::File>(&[]);
     suite["properties"]["options"] = options();
     suite["properties"]["matrix"]["items"]["properties"]["options"]["items"] =
         json!({ "$ref": "#/properties/options" });
@@ -232,7 +231,7 @@ fn every_number_and_list_of_a_file_has_a_maximum() {
     let formats = [
         schema::<systems::Adapter>(&[]),
         schema::<Scenario>(&[]),
-        schema::<crate::suites::definition::File>(&[]),
+        schema::<campaign::suites::definition::File>(&[]),
     ];
     let mut values = Vec::from_iter(formats.iter().flat_map(|schema| huge_values(schema, "")));
     for name in RunSpec::command().get_arguments().filter_map(clap::Arg::get_long) {

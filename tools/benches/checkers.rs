@@ -7,6 +7,7 @@ use std::io::Cursor;
 
 use divan::counter::{BytesCount, ItemsCount};
 use divan::{Bencher, black_box};
+use synthetic::{SyntheticOptions, generate, synthetic, to_events};
 use workloads::checker::linearizable::Unlimited;
 use workloads::checker::online::Watcher;
 use workloads::checker::{CheckOptions, Verdict, checker};
@@ -15,7 +16,6 @@ use workloads::history::jsonl::write_event;
 use workloads::history::{
     Event, EventReader, Keyed, Operation, Pairing, ProcessReuse, ReadOptions, TruncatedTail, Value,
 };
-use synthetic::{SyntheticOptions, generate, synthetic, to_events};
 
 const OPERATIONS: usize = 20_000;
 

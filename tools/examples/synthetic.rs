@@ -14,8 +14,8 @@ use std::io::{BufWriter, Write, stdout};
 use std::process::ExitCode;
 use std::str::FromStr;
 
-use workloads::history::jsonl::write_event;
 use synthetic::{SYNTHETIC, SyntheticOptions, generate, synthetic, to_events};
+use workloads::history::jsonl::write_event;
 
 const USAGE: &str = "expected MODEL [--operations 1000] [--concurrency 10] [--crash-rate 0.0] \
                      [--keys 1] [--at 0.5] [--seed 1] [--violation NAME]";

@@ -3,9 +3,6 @@
 mod checkers;
 mod hunt;
 
-use campaign::{evaluation, executor, grouping, outcome, search};
-use runner::{failure, usage};
-
 use clap::{Parser, Subcommand};
 use report::exit_code::Tally;
 
@@ -33,7 +30,7 @@ impl Tool {
 
 fn main() {
     harness::internal::set_commit(git_commit::current!());
-    search::source::OBSERVER.get_or_init(|| hunt::record);
+    campaign::search::source::OBSERVER.get_or_init(|| hunt::record);
     let is_tool = |word: &str| Tool::has_subcommand(word) || ["-h", "--help"].contains(&word);
     // A search starts its runs and their nodes from its own executable, so that must be Breakwater too.
     if std::env::args_os().nth(1).is_some_and(|word| !word.to_str().is_some_and(is_tool)) {

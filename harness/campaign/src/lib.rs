@@ -16,5 +16,3 @@ pub mod render;
 pub mod scheduling;
 pub mod search;
 pub mod suites;
-
-use runner::{failure, host, run, scenario, usage, user_file};

@@ -5,8 +5,8 @@ use std::process::Command;
 
 use check::args::WatchArgs;
 use clap::Parser;
-use workloads::history::Event;
 use synthetic::{script, to_events};
+use workloads::history::Event;
 
 const REFUSED: i32 = 254;
 

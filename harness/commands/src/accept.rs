@@ -4,26 +4,25 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::bail;
+use campaign::acceptance::{Accepted, AcceptedFile, Entry, LeftOut};
+use campaign::executor::child_runs::ChildRuns;
+use campaign::executor::file_tree::remove_folder;
+use campaign::executor::jobs::ends_by;
+use campaign::executor::pool::{Pool, Request};
+use campaign::explain::isolate::{ExperimentSpace, Isolation};
+use campaign::explain::kept_test::{self, KeptTest};
+use campaign::explain::oracle::Oracle;
+use campaign::explain::rerun;
+use campaign::explain::seeds::{SeedSweep, is_measured};
+use campaign::grouping::{self, FailureGroup};
 use clap::Args;
 use platform::output;
 use report::checklist;
 use report::exit_code::Tally;
-
-use crate::acceptance::{Accepted, AcceptedFile, Entry, LeftOut};
-use crate::executor::child_runs::ChildRuns;
-use crate::executor::file_tree::remove_folder;
-use crate::executor::jobs::ends_by;
-use crate::executor::pool::{Pool, Request};
-use crate::explain::isolate::{ExperimentSpace, Isolation};
-use crate::explain::kept_test::{self, KeptTest};
-use crate::explain::oracle::Oracle;
-use crate::explain::rerun;
-use crate::explain::seeds::{SeedSweep, is_measured};
-use crate::failure::{CRASH, Evidence, FaultEffects, FaultsAndSettings, RunConditions, Signature};
-use crate::grouping::{self, FailureGroup};
+use runner::failure::{CRASH, Evidence, FaultEffects, FaultsAndSettings, RunConditions, Signature};
 use runner::run::detection::evidence;
 use runner::run::prepare::subject::Subject;
-use crate::usage::{BadUsage, duration};
+use runner::usage::{BadUsage, duration};
 
 const OF_EARLIER_RUNS: [&str; 2] = [checklist::CONTROL, checklist::RATE_PROBE];
 

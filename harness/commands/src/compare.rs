@@ -2,16 +2,15 @@
 
 use std::path::PathBuf;
 
+use campaign::comparison::nights::compare_nights;
+use campaign::comparison::{Group, compare_groups, page, text};
+use campaign::evaluation::Waivers;
+use campaign::suites::archive::figures_of;
 use clap::Args;
 use platform::output;
 use report::exit_code::{Exit, Tally};
 use report::files;
-
-use crate::comparison::nights::compare_nights;
-use crate::comparison::{Group, compare_groups, page, text};
-use crate::evaluation::Waivers;
-use runner::run::process::command_line::quoted;
-use crate::suites::archive::figures_of;
+use runner::run::command_line::quoted;
 
 /// Options of `compare`.
 #[derive(Debug, Args)]

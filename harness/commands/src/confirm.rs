@@ -4,27 +4,26 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::bail;
+use campaign::acceptance::AcceptedFile;
+use campaign::executor::child_runs::ChildRuns;
+use campaign::executor::file_tree::remove_folder;
+use campaign::explain::confirmation::{ASSUMED_ONE_IN, Confirmation};
+use campaign::explain::kept_test::{self, KeptTest};
+use campaign::explain::oracle::{Oracle, OracleAnswer};
+use campaign::explain::rerun::RerunOptions;
+use campaign::explain::seeds::{SeedSweep, is_measured};
+use campaign::search::confirm::{Confirmed, Question, confirm};
 use clap::Args;
 use platform::output;
 use report::exit_code::{Exit, Tally};
 use report::words;
-
-use crate::acceptance::AcceptedFile;
-use crate::executor::child_runs::ChildRuns;
-use crate::executor::file_tree::remove_folder;
-use crate::explain::confirmation::{ASSUMED_ONE_IN, Confirmation};
-use crate::explain::kept_test::{self, KeptTest};
-use crate::explain::oracle::{Oracle, OracleAnswer};
-use crate::explain::rerun::RerunOptions;
-use crate::explain::seeds::{SeedSweep, is_measured};
-use crate::failure::{ANY, FaultEffects, Signature};
+use runner::failure::{ANY, FaultEffects, Signature};
 use runner::run::prepare::moved;
 use runner::run::prepare::subject::Subject;
 use runner::run::process::relative_paths;
-use crate::scenario::{Identity, Scenario};
-use crate::search::confirm::{Confirmed, Question, confirm};
-use crate::usage::{BadUsage, duration};
-use crate::user_file;
+use runner::scenario::{Identity, Scenario};
+use runner::usage::{BadUsage, duration};
+use runner::user_file;
 
 /// Options of `confirm`.
 #[derive(Debug, Args)]

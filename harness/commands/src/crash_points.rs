@@ -1,9 +1,8 @@
 //! The subcommand `crash-points`.
 
-use report::exit_code::Tally;
-
 use campaign::crash_points::{CrashPointsSpec, crash_points};
-use crate::executor::child_runs::ChildRuns;
+use campaign::executor::child_runs::ChildRuns;
+use report::exit_code::Tally;
 use runner::run::process::relative_paths;
 
 /// Must be called while the process has one thread.

@@ -7,23 +7,22 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
+use campaign::executor::child_runs::ChildRuns;
+use campaign::executor::folder::FolderLock;
+use campaign::executor::pool::{Pool, Request};
+use campaign::explain::rerun;
 use clap::Args;
 use nix::sys::signal::Signal;
 use platform::{find_program, output};
 use report::exit_code::Tally;
 use report::recorded_run::{self, RecordedRun};
 use report::words;
-use sealed::FixedPlaces;
-use sealed::halt::{HALTED, Halt, Halted};
-
-use crate::executor::child_runs::ChildRuns;
-use crate::executor::folder::FolderLock;
-use crate::executor::pool::{Pool, Request};
-use crate::explain::rerun;
 use runner::run::records::own_files;
 use runner::run::sealed_world::kept_files;
 use runner::run::sealed_world::{self, repetition};
-use crate::usage::{self, BadUsage};
+use runner::usage::{self, BadUsage};
+use sealed::FixedPlaces;
+use sealed::halt::{HALTED, Halt, Halted};
 
 /// Time between two looks whether the world has halted.
 const LOOK: Duration = Duration::from_millis(50);

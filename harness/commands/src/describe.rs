@@ -4,9 +4,8 @@ use std::path::Path;
 
 use platform::output;
 use report::exit_code::Tally;
+use runner::usage::{BadUsage, unknown};
 use systems::{SYSTEMS, description_text, explain_compose_file};
-
-use crate::usage::{BadUsage, unknown};
 
 /// Options of `describe`.
 #[derive(Debug, clap::Args)]

@@ -9,7 +9,6 @@ use std::process::Command;
 use anyhow::{Context, bail};
 use nix::sched::{CloneFlags, setns};
 use platform::own_process::own_binary;
-
 use runner::run::records::live_run;
 
 /// The environment variable from which the store's `ctl` reads the addresses of the nodes.
@@ -32,7 +31,10 @@ pub(crate) struct ProgramStatus(pub(crate) i32);
 ///
 /// Must be called while the process has one thread, because a process with several cannot enter a
 /// user namespace.
-pub fn run(ExecArgs { run: folder, command }: &ExecArgs, has_store: bool) -> anyhow::Result<ProgramStatus> {
+pub fn run(
+    ExecArgs { run: folder, command }: &ExecArgs,
+    has_store: bool,
+) -> anyhow::Result<ProgramStatus> {
     let Some((program, arguments)) = command.split_first() else { bail!("the command is missing") };
     let record = live_run::find(folder)?;
     // The path of this binary must be resolved before /proc changes.

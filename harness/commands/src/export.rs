@@ -3,16 +3,15 @@
 use std::fs::FileType;
 use std::path::{Path, PathBuf};
 
+use campaign::executor::exported::{self, ExportOptions};
+use campaign::executor::file_tree::{copy_file, entries, files_below, remove_folder, total_size};
+use campaign::executor::shards::FailedStart;
 use clap::Args;
 use platform::output;
 use report::exit_code::Tally;
 use report::words;
-
-use crate::executor::exported::{self, ExportOptions};
-use crate::executor::file_tree::{copy_file, entries, files_below, remove_folder, total_size};
-use crate::executor::shards::FailedStart;
 use runner::run::records::own_files;
-use crate::usage::BadUsage;
+use runner::usage::BadUsage;
 
 /// Levels of folders below the given one in which results are searched.
 const DEPTH_MAX: usize = 8;

@@ -2,11 +2,10 @@
 
 use std::path::PathBuf;
 
+use campaign::executor::shards::FailedStart;
+use campaign::search::{self, HuntSpec};
 use report::exit_code::Tally;
-
-use crate::executor::shards::FailedStart;
 use runner::run::process::relative_paths;
-use crate::search::{self, HuntSpec};
 
 /// Options of `hunt`.
 #[derive(Debug, clap::Args)]

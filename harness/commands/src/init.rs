@@ -7,10 +7,9 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use platform::output;
 use report::exit_code::Tally;
-
-use crate::bundled::{self, DESCRIPTION_FILE, Language};
-use runner::run::process::command_line;
-use crate::usage::BadUsage;
+use runner::bundled::{self, DESCRIPTION_FILE, Language};
+use runner::run::command_line;
+use runner::usage::BadUsage;
 
 #[derive(Debug, Args)]
 pub struct InitArgs {

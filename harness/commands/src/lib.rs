@@ -29,6 +29,3 @@ pub mod site;
 pub mod suite;
 pub mod trace;
 pub mod why;
-
-use campaign::{acceptance, comparison, evaluation, executor, explain, grouping, render, search, suites};
-use runner::{bundled, failure, host, scenario, usage, user_file};

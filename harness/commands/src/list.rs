@@ -5,13 +5,11 @@ use std::path::Path;
 use clap::{Args, ValueEnum};
 use nemesis::fault::{ClusterShape, FAULTS, FaultKind, fault_kind};
 use report::exit_code::Tally;
+use runner::bundled::{BundledScenario, SCENARIOS, scenario};
+use runner::run::spec::DEFAULT_SYSTEM;
+use runner::scenario::Scenario;
+use runner::usage::{BadUsage, unknown};
 use systems::{MISSING_SYSTEMS, SYSTEMS, SystemEntry, system};
-
-use crate::bundled::{BundledScenario, SCENARIOS, scenario};
-
-use runner::run::prepare::subject::DEFAULT_SYSTEM;
-use crate::scenario::Scenario;
-use crate::usage::{BadUsage, unknown};
 
 /// Options of `list`.
 #[derive(Debug, Args)]
@@ -147,7 +145,7 @@ fn about_scenario(bundled: &BundledScenario) -> String {
 /// Description of the system, and whether it is installed.
 fn about_system(system: &SystemEntry) -> String {
     let here = match (system.version)() {
-        Ok(version) if version.is_empty() => format!("installed: {}", crate::host::commit()),
+        Ok(version) if version.is_empty() => format!("installed: {}", runner::host::commit()),
         Ok(version) => format!("installed: {version}"),
         Err(_) => format!("not installed; {}", system.install),
     };
@@ -197,4 +195,3 @@ fn system_page(system: &SystemEntry) -> String {
     }
     page
 }
-

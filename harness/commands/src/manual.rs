@@ -6,8 +6,7 @@ use clap::{Args, Command};
 use clap_complete::Shell;
 use platform::output;
 use report::exit_code::Tally;
-
-use crate::usage::BadUsage;
+use runner::usage::BadUsage;
 
 /// Options of `completions`.
 #[derive(Debug, Args)]

@@ -4,23 +4,22 @@ use std::collections::BTreeMap;
 use std::fs::FileType;
 use std::path::{Path, PathBuf};
 
+use campaign::acceptance::{Accepted, AcceptedFile};
+use campaign::executor::file_tree::{entries, remove_folder};
+use campaign::executor::folder::{CampaignFolder, CampaignFolders, FolderLock, INDEX};
+use campaign::executor::shards::round::{ShardSet, shard_sets, without_merged_shards};
+use campaign::executor::shards::{
+    FailedStart, MERGED, Merged, MergedCampaign, Part, SHARD, ShardRecord,
+};
+use campaign::suites::regressions::RegressionArgs;
+use campaign::{search, suites};
 use clap::Args;
 use platform::output;
 use report::exit_code::{Exit, Tally};
 use report::files;
-
-use crate::acceptance::{Accepted, AcceptedFile};
-use crate::executor::file_tree::{entries, remove_folder};
-use crate::executor::folder::{CampaignFolder, CampaignFolders, FolderLock, INDEX};
-use crate::executor::shards::round::{ShardSet, shard_sets, without_merged_shards};
-use crate::executor::shards::{
-    FailedStart, MERGED, Merged, MergedCampaign, Part, SHARD, ShardRecord,
-};
 use runner::run::process::relative_paths;
 use runner::run::records::own_files;
-use crate::suites::regressions::RegressionArgs;
-use crate::usage::BadUsage;
-use crate::{search, suites};
+use runner::usage::BadUsage;
 
 /// Levels of folders below a given one in which shards are searched.
 const DEPTH_MAX: usize = 8;

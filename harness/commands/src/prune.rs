@@ -2,15 +2,14 @@
 
 use std::path::PathBuf;
 
+use campaign::executor::archive::{Pruned, Retention};
+use campaign::executor::file_tree::{groups, no_results};
+use campaign::executor::folder::CampaignFolders;
+use campaign::{search, suites};
 use clap::Args;
 use platform::output;
 use report::exit_code::Tally;
 use report::words;
-
-use crate::executor::archive::{Pruned, Retention};
-use crate::executor::file_tree::{groups, no_results};
-use crate::executor::folder::CampaignFolders;
-use crate::{search, suites};
 
 /// Options of `prune`.
 #[derive(Debug, Args)]

@@ -1,10 +1,9 @@
 //! The subcommand `replay`.
 
+use campaign::executor::child_runs::ChildRuns;
+use campaign::explain::replay::{ReplaySpec, replay};
 use platform::output;
 use report::exit_code::Tally;
-
-use crate::executor::child_runs::ChildRuns;
-use crate::explain::replay::{ReplaySpec, replay};
 
 /// Must be called while the process has one thread.
 pub fn run(spec: &ReplaySpec) -> anyhow::Result<Tally> {

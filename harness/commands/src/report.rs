@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use platform::output;
 use report::exit_code::Tally;
 use report::terminal;
-
 use runner::run::records::cut_off;
 
 /// Options of `report`.

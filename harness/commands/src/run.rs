@@ -1,13 +1,12 @@
 //! The subcommand `run`.
 
+use campaign::executor::{earlier_runs, series};
 use platform::output;
 use report::exit_code::Tally;
-
-use crate::executor::{earlier_runs, series};
 use runner::run::prepare::fit::{note_omitted_faults, omitted_faults};
 use runner::run::prepare::resolved::ResolvedRun;
 use runner::run::prepare::warnings::{options_without_effect, unread_replicas, warning};
-use runner::run::process::start;
+use runner::run::start;
 use runner::run::{RunSpec, sealed_world};
 
 /// Makes one run, or several. Must be called while the process has one thread.

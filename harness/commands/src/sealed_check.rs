@@ -8,20 +8,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::Context;
+use campaign::executor::child_runs::ChildRuns;
+use campaign::executor::folder::FolderLock;
+use campaign::executor::pool::{Pool, Request, cores};
 use clap::Args;
 use platform::output;
 use report::exit_code::{Exit, Tally};
 use report::words;
-
-use crate::executor::child_runs::ChildRuns;
-use crate::executor::folder::FolderLock;
-use crate::executor::pool::{Pool, Request, cores};
-use crate::failure::FaultEffects;
+use runner::failure::FaultEffects;
 use runner::run::prepare::subject::Subject;
 use runner::run::records::own_files;
 use runner::run::sealed_world::repetition;
 use runner::run::{RunSpec, World};
-use crate::usage::{BadUsage, duration};
+use runner::usage::{BadUsage, duration};
 
 /// Options of `sealed-check`.
 #[derive(Debug, Args)]

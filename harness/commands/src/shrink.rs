@@ -1,13 +1,12 @@
 //! The subcommand `shrink`.
 
+use campaign::executor::child_runs::ChildRuns;
+use campaign::explain::Verbosity;
+use campaign::explain::shrink::{ShrinkSpec, shrink};
 use report::exit_code::Tally;
 use report::files::WriteError;
-
-use crate::executor::child_runs::ChildRuns;
-use crate::explain::Verbosity;
-use crate::explain::shrink::{ShrinkSpec, shrink};
 use runner::run::process::relative_paths;
-use crate::usage::bad_usage;
+use runner::usage::bad_usage;
 
 /// Must be called while the process has one thread.
 pub fn run(spec: &ShrinkSpec) -> anyhow::Result<Tally> {

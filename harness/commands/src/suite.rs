@@ -1,12 +1,11 @@
 //! The subcommand `suite`.
 
+use campaign::executor::shards::FailedStart;
+use campaign::suites::definition::{self, BUILT_IN, BuiltInSuite};
+use campaign::suites::night::{Selection, SuiteSpec};
 use platform::output;
 use report::exit_code::Tally;
-
-use crate::executor::shards::FailedStart;
 use runner::run::process::relative_paths;
-use crate::suites::definition::{self, BUILT_IN, BuiltInSuite};
-use crate::suites::night::{Selection, SuiteSpec};
 
 /// Must be called while the process has one thread.
 pub fn run(spec: &SuiteSpec) -> anyhow::Result<Tally> {

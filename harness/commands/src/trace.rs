@@ -4,17 +4,16 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::bail;
+use campaign::executor::child_runs::ChildRuns;
+use campaign::explain::rerun;
+use campaign::explain::trace::trace;
 use clap::Args;
 use platform::output;
 use report::exit_code::Tally;
 use report::recorded_run::RecordedRun;
-use sealed::events::PACKETS;
-
-use crate::executor::child_runs::ChildRuns;
-use crate::explain::rerun;
-use crate::explain::trace::trace;
 use runner::run::sealed_world::{self, repetition};
-use crate::usage::{BadUsage, moment};
+use runner::usage::{BadUsage, moment};
+use sealed::events::PACKETS;
 
 /// Number of callers in a line on the terminal.
 const CALLERS: usize = 3;

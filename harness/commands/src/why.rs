@@ -1,10 +1,9 @@
 //! The subcommand `why`.
 
+use campaign::executor::child_runs::ChildRuns;
+use campaign::explain::Verbosity;
+use campaign::explain::why::{WhySpec, why};
 use report::exit_code::Tally;
-
-use crate::executor::child_runs::ChildRuns;
-use crate::explain::Verbosity;
-use crate::explain::why::{WhySpec, why};
 use runner::run::process::relative_paths;
 
 /// Must be called while the process has one thread.

@@ -97,7 +97,10 @@ pub fn example_files(language: Language) -> Vec<(&'static str, String)> {
             PYTHON_CLIENT,
             &[
                 ("client.py", include_str!("../../examples/adapter/client.py")),
-                ("breakwater_client.py", include_str!("../../examples/adapter/breakwater_client.py")),
+                (
+                    "breakwater_client.py",
+                    include_str!("../../examples/adapter/breakwater_client.py"),
+                ),
             ],
         ),
         Language::Go => (

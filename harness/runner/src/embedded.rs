@@ -12,7 +12,7 @@ use report::exit_code::Exit;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::run::process::command_line::EMBEDDED;
+use crate::run::command_line::EMBEDDED;
 use crate::run::{Finished, RunSpec};
 use crate::usage::BadUsage;
 
@@ -48,28 +48,32 @@ pub enum NoVerdict {
 }
 
 /// Performs the task with this name and `spec` in a child process, and waits for its result.
-pub fn perform<T: DeserializeOwned>(name: &str, spec: &impl Serialize, arguments: &[String]) -> Result<T, NoVerdict> {
-        if !CAN_RUN.load(Ordering::Relaxed) {
-            return Err(NoVerdict::NotEmbedded);
+pub fn perform<T: DeserializeOwned>(
+    name: &str,
+    spec: &impl Serialize,
+    arguments: &[String],
+) -> Result<T, NoVerdict> {
+    if !CAN_RUN.load(Ordering::Relaxed) {
+        return Err(NoVerdict::NotEmbedded);
+    }
+    let mut command = Command::new(own_binary());
+    command.args(arguments).stdin(Stdio::null());
+    let task = serde_json::to_string(&std::collections::BTreeMap::from([(name, spec)]));
+    command.env(TASK, task.map_err(std::io::Error::from)?);
+    command.env(EMBEDDED, "1");
+    // SAFETY: prctl is async-signal-safe.
+    unsafe {
+        command.pre_exec(|| Ok(prctl::set_pdeathsig(Signal::SIGKILL)?));
+    }
+    let output = command.output()?;
+    // A client in Rust may print too.
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    serde_json::from_str(stdout.lines().next_back().unwrap_or_default()).map_err(|_| {
+        NoVerdict::Ended {
+            exit_code: output.status.code().unwrap_or(Exit::HarnessFailure.code()),
+            messages: String::from_utf8_lossy(&output.stderr).trim().to_owned(),
         }
-        let mut command = Command::new(own_binary());
-        command.args(arguments).stdin(Stdio::null());
-        let task = serde_json::to_string(&std::collections::BTreeMap::from([(name, spec)]));
-command.env(TASK, task.map_err(std::io::Error::from)?);
-        command.env(EMBEDDED, "1");
-        // SAFETY: prctl is async-signal-safe.
-        unsafe {
-            command.pre_exec(|| Ok(prctl::set_pdeathsig(Signal::SIGKILL)?));
-        }
-        let output = command.output()?;
-        // A client in Rust may print too.
-        let stdout = String::from_utf8_lossy(&output.stdout);
-        serde_json::from_str(stdout.lines().next_back().unwrap_or_default()).map_err(|_| {
-            NoVerdict::Ended {
-                exit_code: output.status.code().unwrap_or(Exit::HarnessFailure.code()),
-                messages: String::from_utf8_lossy(&output.stderr).trim().to_owned(),
-            }
-        })
+    })
 }
 
 impl RunSpec {

@@ -16,10 +16,7 @@ const LINKS_MAX: usize = 40;
 
 /// Replaces the file with the text that `change` returns. No other call changes the file meanwhile, so
 /// `change` should read it.
-pub fn edit(
-    path: &Path,
-    change: impl FnOnce() -> anyhow::Result<String>,
-) -> anyhow::Result<()> {
+pub fn edit(path: &Path, change: impl FnOnce() -> anyhow::Result<String>) -> anyhow::Result<()> {
     let failed = || format!("cannot write {}", path.display());
     let target = behind_links(path).with_context(failed)?;
     let folder = target.parent().unwrap_or(&target);

@@ -8,18 +8,18 @@ mod subcommand;
 use std::ffi::OsString;
 use std::panic::AssertUnwindSafe;
 
+use campaign::executor::pool::NoResultsError;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser};
 use platform::output;
 use report::exit_code::Exit;
+use runner::run::RunSpec;
+use runner::run::prepare::moved;
+use runner::run::spec::adapter_options;
+use runner::usage::BadUsage;
 
 use self::subcommand::Subcommand;
 pub(crate) use self::subcommand::unreadable_run;
-use crate::executor::pool::NoResultsError;
-use crate::run::RunSpec;
-use crate::run::prepare::moved;
-use crate::run::spec::adapter_options;
-use crate::usage::BadUsage;
 
 /// Tests distributed systems: runs a cluster, injects faults, and checks what its clients saw.
 ///
@@ -29,7 +29,7 @@ use crate::usage::BadUsage;
 /// 255 harness failure, 130 stopped twice.
 #[derive(Debug, Parser)]
 #[command(
-    name = "harness", version = crate::host::VERSION.as_str(),
+    name = "harness", version = runner::host::VERSION.as_str(),
     max_term_width = 100,
     args_conflicts_with_subcommands = true,
     args_override_self = true
@@ -73,7 +73,7 @@ pub fn main() -> i32 {
     let given = moved::with_own_description(std::env::args_os().collect());
     let arguments = match adapter_options::expand(given) {
         Ok(arguments) => arguments,
-        Err(error) => return reported(&crate::usage::bad_usage(error)),
+        Err(error) => return reported(&runner::usage::bad_usage(error)),
     };
     match parse(arguments) {
         Ok(node) if node.is_node() => node.perform().unwrap_or_else(|error| reported(&error)),

@@ -1,20 +1,19 @@
 //! The subcommands: their help, their options, and the function of each.
 
 use ::report::recorded_run::ReadRunError;
+use campaign::crash_points::CrashPointsSpec;
+use campaign::explain::replay::ReplaySpec;
+use campaign::explain::shrink::ShrinkSpec;
+use campaign::explain::why::WhySpec;
+use campaign::suites::night::SuiteSpec;
 use check::args::{CheckArgs, ConvertArgs, VerifyArgs, WatchArgs};
-
-use crate::crash_points::CrashPointsSpec;
-use crate::explain::replay::ReplaySpec;
-use crate::explain::shrink::ShrinkSpec;
-use crate::explain::why::WhySpec;
-use crate::run::RunSpec;
 use commands::{
     accept, bench, compare, confirm, crash_points, debug, describe, doctor, exec, export, hunt,
     init, list, manual, merge, partial, prune, published_findings, replay, report, run,
     sealed_check, serve, shrink, site, suite, trace, why,
 };
-use crate::suites::night::SuiteSpec;
-use crate::usage::bad_usage;
+use runner::run::RunSpec;
+use runner::usage::bad_usage;
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Subcommand {
@@ -177,7 +176,7 @@ impl Subcommand {
             Subcommand::Compare(args) => compare::run(&args).map_err(bad_usage),
 
             Subcommand::Check(args) => {
-                check::commands::check(&args, &crate::host::version()).map_err(bad_usage)
+                check::commands::check(&args, &runner::host::version()).map_err(bad_usage)
             }
             Subcommand::Watch(args) => check::commands::watch(&args).map_err(bad_usage),
             Subcommand::Convert(args) => check::commands::convert(&args).map_err(bad_usage),
@@ -202,7 +201,9 @@ impl Subcommand {
             Subcommand::Man(args) => manual::man_pages(&args, super::command()),
 
             // These end as the program that they run or are.
-            Subcommand::Exec(args) => return Ok(exec::run(&args, cfg!(feature = "store")).map_err(bad_usage)?.0),
+            Subcommand::Exec(args) => {
+                return Ok(exec::run(&args, cfg!(feature = "store")).map_err(bad_usage)?.0);
+            }
             #[cfg(feature = "store")]
             Subcommand::Node(args) => server::exit(crate::store::run_node(*args)),
             #[cfg(feature = "store")]

@@ -137,7 +137,7 @@ mod tests {
             .zip(runs)
             .map(|(second, run)| RunOutcome { ended_after: f64::from(second), ..run });
         let findings =
-            crate::evaluation::tests::campaign(runs).evaluate(&Default::default()).findings;
+            campaign::evaluation::tests::campaign(runs).evaluate(&Default::default()).findings;
         let [finding] = &findings[..] else { panic!("they are of one kind") };
         assert_eq!((finding.run_count(), finding.further_plans().count()), (5, 2));
         assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 3);

@@ -10,6 +10,7 @@ pub mod cluster_id;
 pub mod command;
 pub mod consensus;
 pub mod data_dir_error;
+pub mod hostile_bytes;
 pub mod log_store;
 pub mod medium;
 pub mod membership;

@@ -43,13 +43,12 @@ use std::path::{Path, PathBuf};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use server_core::bootstrap::{FoundersRecord, Keep};
+use server_core::removal;
+use server_core::shard::{ShardMap, ShardMapError};
+use server_core::types::NodeId;
 
 pub use server_core::data_dir_error::{CheckedFileError, DATA_FORMAT, DataDirError};
-use crate::bootstrap::{FoundersRecord, Keep};
-use crate::removal;
-use crate::shard::{ShardMap, ShardMapError};
-use crate::types::NodeId;
-
 
 const SHARDS_FILE: &str = "shards";
 const FOUNDERS_FILE: &str = "founders";
@@ -73,7 +72,6 @@ struct Meta {
     /// A random number, never 0, by which this directory is told from all others.
     incarnation: u64,
 }
-
 
 impl DataDir {
     /// Takes the directory for this node of this cluster, and creates it if it is missing.

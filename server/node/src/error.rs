@@ -4,15 +4,15 @@ use std::io::ErrorKind;
 use std::net::SocketAddr;
 
 use tokio::task::JoinError;
+use server_core::log_store::LogStoreError;
+use server_core::replica::ReplicaError;
+use server_core::shard::NoGroups;
+use server_core::state_machine::StateStoreError;
 
 use crate::config::ConfigError;
 use crate::data_dir::DataDirError;
 use crate::driver::StartError;
-use crate::log_store::LogStoreError;
-use crate::replica::ReplicaError;
 use crate::security::{TlsError, TokenError};
-use crate::shard::NoGroups;
-use crate::state_machine::StateStoreError;
 use crate::transport::TransportError;
 
 /// The reason why a server cannot start.

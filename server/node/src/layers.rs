@@ -18,16 +18,16 @@ use std::time::Duration;
 use proto::client::{Pipeline, PipelineCut, PipelineSink};
 use proto::kv::pipelined_request::Request;
 use tonic::metadata::MetadataMap;
-
-use crate::driver::PeerSender;
-use crate::log_store::LogStore;
-use crate::replica::{CommittedEntry, Effects, Input, Replica};
-use crate::snapshot::SnapshotStaging;
-use crate::state_machine::{
+use server_core::log_store::LogStore;
+use server_core::replica::{CommittedEntry, Effects, Input, Replica};
+use server_core::snapshot::SnapshotStaging;
+use server_core::state_machine::{
     AnyStateMachine, Applied, Query, QueryReply, SnapshotWork, StateMachineError, StateStore,
     StateStoreError,
 };
-use crate::types::{GroupId, NodeId};
+use server_core::types::{GroupId, NodeId};
+
+use crate::driver::PeerSender;
 
 /// The layers of one node.
 pub trait Layers: Debug + Send + Sync {
@@ -60,7 +60,7 @@ pub trait Layers: Debug + Send + Sync {
     /// The time for which an empty node that is alone in its `--peers` listens for the members of
     /// an earlier cluster, before it starts a new one.
     fn founding_wait(&self) -> Duration {
-        crate::bootstrap::FOUNDING_WAIT
+        server_core::bootstrap::FOUNDING_WAIT
     }
 
     /// Does an open watch go on behind changes that the node does not remember, instead of ending?
@@ -107,7 +107,7 @@ pub trait ReplicaLayer: Debug + Send {
 
 /// A layer in front of a state machine.
 pub trait StateMachineLayer: Debug + Send {
-    /// See [`crate::state_machine::StateMachine::apply`].
+    /// See [`server_core::state_machine::StateMachine::apply`].
     fn apply(
         &mut self,
         machine: &mut dyn AnyStateMachine,
@@ -116,7 +116,7 @@ pub trait StateMachineLayer: Debug + Send {
         machine.apply(entries)
     }
 
-    /// See [`crate::state_machine::StateMachine::query`].
+    /// See [`server_core::state_machine::StateMachine::query`].
     fn query(
         &self,
         machine: &dyn AnyStateMachine,

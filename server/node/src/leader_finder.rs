@@ -6,9 +6,10 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use server_core::types::{GroupId, NodeId, Role};
+
 use crate::driver::{Leadership, NodeHandle};
 use crate::resharding::ShardMapCache;
-use crate::types::{GroupId, NodeId, Role};
 
 /// Finds the leader of any group. Cheap to clone.
 #[derive(Debug, Clone)]

@@ -31,4 +31,3 @@ pub mod transport;
 mod hostile_bytes_tests;
 
 pub use exit::exit;
-use server_core::*;

@@ -16,6 +16,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tonic::service::Routes;
+use server_core::types::NodeId;
 
 use crate::api::{AdminService, Api, Gateway, GatewayConfig, GrpcMiddleware, KvService, Readiness};
 use crate::config::{Limits, ServerConfig};
@@ -28,7 +29,6 @@ use crate::security::{
     Reload, Secret, ServerTls, Tokens, follow_files,
 };
 use crate::transport::{Advertised, Directory, PeerCredentials, PeerService};
-use crate::types::NodeId;
 
 /// Interval of HTTP/2 pings on an idle connection. A connection whose ping stays unanswered for the
 /// timeout is closed.

@@ -4,24 +4,25 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 
-use crate::bootstrap::{Founders, FoundersRecord, Standing};
+use server_core::bootstrap::{Founders, FoundersRecord, Standing};
+use server_core::consensus::EngineKind;
+
 use crate::config::{Mode, ServerConfig, Storage};
-use crate::consensus::EngineKind;
 use crate::data_dir::{DataDir, new_incarnation};
 use crate::driver::{Node, NodeConfig, PeerSender};
 use crate::error::ServerError;
 use crate::layers::Layers;
-#[cfg(feature = "rocksdb")]
-use crate::log_store::SegmentLogStore;
-use crate::log_store::{MemoryLogStore, OnDamage};
-use crate::membership::Configuration;
 use crate::metrics::Metrics;
-use crate::raft_log_bridge::raft_logger;
-use crate::replica::{CompactionConfig, ReplicaConfig};
-use crate::shard::{ShardGroup, ShardMap};
 use crate::space::SpaceLimits;
-use crate::state_machine::{KeepingSnapshots, MemoryStateStores};
-use crate::types::{GroupId, NodeId};
+#[cfg(feature = "rocksdb")]
+use server_core::log_store::SegmentLogStore;
+use server_core::log_store::{MemoryLogStore, OnDamage};
+use server_core::membership::Configuration;
+use server_core::raft_log_bridge::raft_logger;
+use server_core::replica::{CompactionConfig, ReplicaConfig};
+use server_core::shard::{ShardGroup, ShardMap};
+use server_core::state_machine::{KeepingSnapshots, MemoryStateStores};
+use server_core::types::{GroupId, NodeId};
 
 /// Leases that may exist at once.
 const LEASES_MAX: usize = 100_000;
@@ -109,9 +110,11 @@ pub fn open(
                 SegmentLogStore::open_with_promises(&data.log(), data.path(), on_damage, was_used)
                     .map_err(ServerError::from)
             })?;
-            let states =
-                crate::state_machine::RocksdbStateStores::new(data.state(), config.rocksdb.clone())
-                    .of_cluster(Arc::clone(founders), data.requires_identity());
+            let states = server_core::state_machine::RocksdbStateStores::new(
+                data.state(),
+                config.rocksdb.clone(),
+            )
+            .of_cluster(Arc::clone(founders), data.requires_identity());
             let groups = match &known {
                 Some(map) => {
                     refuse_other_shards(config, map)?;
@@ -162,7 +165,7 @@ pub fn open(
 #[cfg(feature = "rocksdb")]
 fn command_version(data: &DataDir) -> Result<u32, ServerError> {
     let version = data.command_version()?;
-    if version < crate::command::COMMAND_VERSION {
+    if version < server_core::command::COMMAND_VERSION {
         tracing::warn!(
             "this node keeps to command version {version}, so that the version before can read its \
              data; `finish-upgrade` ends that"

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use server_core::bootstrap::{Founders, Standing};
 
 use crate::api::{Api, ApiConfig, Readiness};
-use crate::bootstrap::{Founders, Standing};
 use crate::config::{Mode, ServerConfig};
 use crate::data_dir::DataDir;
 use crate::driver::{EXIT_STORAGE, Node, NodeHandle};

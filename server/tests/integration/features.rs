@@ -13,7 +13,7 @@ fn source(repository: &Path, module: &str) -> PathBuf {
         ("model_check", "harness/simulation/tests/model_check"),
         ("cluster/", "harness/tests/cluster/"),
         ("client/", "proto/src/client/"),
-            ];
+    ];
     let found = roots
         .iter()
         .find_map(|(prefix, root)| Some(format!("{root}{}.rs", module.strip_prefix(prefix)?)));

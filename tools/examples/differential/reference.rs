@@ -1,11 +1,11 @@
 //! Registers for stateright's consistency testers.
 
+use differential::{Campaign, Tally};
 use stateright::semantics::{
     ConsistencyTester, LinearizabilityTester, SequentialConsistencyTester,
 };
 use workloads::checker::linearizable::Unlimited;
 use workloads::checker::{CheckOptions, Verdict, checker};
-use differential::{Campaign, Tally};
 use workloads::history::{Operation, Outcome, Value};
 
 use super::stateright_register::{Op, Register};

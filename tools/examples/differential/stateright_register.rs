@@ -1,1 +1,1 @@
-../../checker/src/linearizable/stateright_register.rs
+../../../workloads/checker/src/linearizable/stateright_register.rs

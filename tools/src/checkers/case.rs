@@ -6,13 +6,13 @@ use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeVal;
 use platform::memory;
 use serde::{Deserialize, Serialize};
+use synthetic::{SyntheticOptions, generate, synthetic};
 use thiserror::Error;
 use workloads::checker::{CheckOptions, Verdict, checker};
 use workloads::history::Operation;
-use synthetic::{SyntheticOptions, generate, synthetic};
+use check::budget::CheckBudget;
 
 use super::grid::Case;
-use check::budget::CheckBudget;
 
 /// Number of seeds to try until a history has a suitable operation for the violation.
 const SEEDS_MAX: u64 = 8;

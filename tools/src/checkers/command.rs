@@ -53,9 +53,7 @@ struct Report<'a> {
 }
 
 /// Measures the checkers. A wrong verdict counts as a violation.
-pub(crate) fn measure(
-    args: &CheckerBenchArgs,
-) -> Result<Tally, CheckerBenchError> {
+pub(crate) fn measure(args: &CheckerBenchArgs) -> Result<Tally, CheckerBenchError> {
     let CheckerBenchArgs { seed, json, .. } = *args;
     if let Some(case) = &args.case {
         let case: Case = serde_json::from_str(case).map_err(CheckerBenchError::Case)?;

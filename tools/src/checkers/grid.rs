@@ -1,8 +1,8 @@
 //! Selects the histories to judge.
 
 use serde::{Deserialize, Serialize};
-use workloads::checker::checker;
 use synthetic::{SYNTHETIC, SyntheticModel};
+use workloads::checker::checker;
 
 use super::options::CheckerBenchArgs;
 

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-
-use crate::usage::{BadUsage, bytes, duration, unknown};
+use runner::usage::{BadUsage, bytes, duration, unknown};
 
 /// What `bench-checkers` measures.
 #[derive(Debug, Clone, Args)]

@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use serde::Serialize;
+use synthetic::to_events;
 use workloads::checker::Verdict;
 use workloads::history::jsonl::write_event;
-use synthetic::to_events;
 
 use super::command::{Killed, wait};
 use super::grid::Case;

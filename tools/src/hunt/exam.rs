@@ -10,16 +10,16 @@ use nemesis::FaultClass;
 use platform::output;
 use report::exit_code::Tally;
 use serde::Deserialize;
+use campaign::evaluation::finding_file;
+use campaign::executor::pool::cores;
+use campaign::grouping::Finding;
+use campaign::search::archive::StoredSearch;
+use campaign::search::steering::HARSH_DISKS;
+use runner::failure::{Evidence, FaultsAndSettings, Signature};
+use runner::usage::{BadUsage, unknown};
 
 use super::BenchmarkSpec;
 use super::searches::{self, Wanted};
-use crate::evaluation::finding_file;
-use crate::executor::pool::cores;
-use crate::failure::{Evidence, FaultsAndSettings, Signature};
-use crate::grouping::Finding;
-use crate::search::archive::StoredSearch;
-use crate::search::steering::HARSH_DISKS;
-use crate::usage::{BadUsage, unknown};
 
 #[derive(Debug, Deserialize)]
 struct Exam {

@@ -31,11 +31,11 @@ use self::observations::Observation;
 pub(super) use self::observations::record;
 use self::searches::Wanted;
 use self::techniques::Attempt;
-use crate::executor::child_runs::ChildRuns;
+use campaign::executor::child_runs::ChildRuns;
 
-use crate::executor::jobs::{EndedJob, Job, JobLimits, execute};
-use crate::executor::pool::cores;
-use crate::usage::{BadUsage, check_bug, duration};
+use campaign::executor::jobs::{EndedJob, Job, JobLimits, execute};
+use campaign::executor::pool::cores;
+use runner::usage::{BadUsage, check_bug, duration};
 
 /// Time limit of all repetitions.
 const REPEATING_MAX: Duration = Duration::from_secs(24 * 3_600);

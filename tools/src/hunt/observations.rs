@@ -10,11 +10,10 @@ use std::time::Duration;
 use anyhow::Context;
 use planted_bugs::benchmark::{OBSERVE, WOULD_ACT, unpadded};
 use serde::{Deserialize, Serialize};
-
-use crate::executor::jobs::EndedJob;
-use crate::outcome::GeneratedCase;
-use crate::search::plan::Technique;
-use crate::search::strategy::Started;
+use campaign::executor::jobs::EndedJob;
+use campaign::outcome::GeneratedCase;
+use campaign::search::plan::Technique;
+use campaign::search::strategy::Started;
 
 const FILE: &str = "observed-bugs.jsonl";
 

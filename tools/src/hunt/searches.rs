@@ -6,11 +6,11 @@ use std::process::{Command, Stdio};
 use anyhow::Context;
 use parking_lot::Mutex;
 use platform::output;
+use campaign::executor::folder::CampaignFolders;
+use campaign::search::GROUP;
+use campaign::search::archive::{StoredSearch, searches};
 
 use super::BenchmarkSpec;
-use crate::executor::folder::CampaignFolders;
-use crate::search::GROUP;
-use crate::search::archive::{StoredSearch, searches};
 
 /// The budget in real time is so many times that in CPU time, for a machine that is busy.
 const REAL_TIME_FACTOR: u32 = 10;

@@ -8,13 +8,13 @@ use anyhow::{Context, ensure};
 use platform::output;
 use report::exit_code::Tally;
 use serde::Deserialize;
+use campaign::executor::pool::cores;
+use campaign::search::archive::StoredSearch;
+use runner::usage::{BadUsage, unknown};
 
 use super::searches::{self, Wanted};
 use super::techniques::{self, Attempt};
 use super::{BenchmarkSpec, Variant, observations};
-use crate::executor::pool::cores;
-use crate::search::archive::StoredSearch;
-use crate::usage::{BadUsage, unknown};
 
 #[derive(Deserialize)]
 struct List {

@@ -6,9 +6,9 @@
 use std::collections::BTreeSet;
 
 use clap::ValueEnum;
+use campaign::search::plan::Technique;
 
 use super::Observation;
-use crate::search::plan::Technique;
 
 /// The runs of one search up to the first one that fails with one bug.
 pub(super) struct Attempt<'a> {

@@ -1,6 +1,6 @@
 //! Chooses the signatures that an accepted entry lists for a group of failures.
 
-use crate::failure::{CRASH, Signature};
+use runner::failure::{CRASH, Signature};
 
 /// The signatures of a group of failures, split into the two lists of an accepted entry.
 #[derive(Debug, Default)]

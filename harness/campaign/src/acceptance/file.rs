@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use runner::usage::BadUsage;
+use runner::user_file;
 use serde::{Deserialize, Serialize};
 use toml::Spanned;
 use toml_edit::{DocumentMut, Item};
@@ -10,8 +12,6 @@ use workloads::history::decode_text;
 
 use super::{Accepted, Entry};
 use crate::acceptance::released;
-use crate::usage::BadUsage;
-use crate::user_file;
 
 /// The name of the file of accepted findings if `--accepted` is not given.
 const DEFAULT_FILE: &str = "accepted-findings.toml";
@@ -185,7 +185,7 @@ impl AcceptedFile {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::failure::Evidence;
+    use runner::failure::Evidence;
 
     const WHOLE: &str = "check = 'linearizable', anomaly = 'not-linearizable'";
     /// A file of accepted findings in the format of release dbbe8669.

@@ -2,9 +2,8 @@
 
 use std::str::FromStr;
 
+use runner::failure::RunConditions;
 use serde::{Deserialize, Serialize};
-
-use crate::failure::RunConditions;
 
 /// An operation, workload, fault or setting that triggers an accepted defect, and that searches
 /// therefore avoid. Written as `KIND:NAME`, such as `operation:read-put`.

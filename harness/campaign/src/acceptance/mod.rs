@@ -25,6 +25,11 @@ use ::report::words;
 use nemesis::FaultClass;
 use platform::output;
 use record::program;
+use runner::failure::{ANY, Evidence, FaultsAndSettings, RunConditions, Signature};
+use runner::run::RunSpec;
+use runner::run::command_line;
+use runner::scenario::{Identity, Rate, Scenario};
+use runner::usage::BadUsage;
 use serde::{Deserialize, Serialize};
 use systems::Adapter;
 
@@ -32,11 +37,6 @@ pub(crate) use self::entry_signatures::EntrySignatures;
 pub use self::file::AcceptedFile;
 pub use self::leave_out::LeftOut;
 pub(crate) use self::report::EntryReport;
-use crate::failure::{ANY, Evidence, FaultsAndSettings, RunConditions, Signature};
-use crate::run::RunSpec;
-use crate::run::process::command_line;
-use crate::scenario::{Identity, Rate, Scenario};
-use crate::usage::BadUsage;
 
 /// One known defect or documented behaviour, with the conditions under which its failures are
 /// suppressed. Read from an `[[accepted]]` table in the file of accepted findings, or from a
@@ -389,7 +389,7 @@ impl Accepted {
     pub(crate) fn accepts_a_crash_in(&self, system: &str) -> bool {
         let own = self.entries.iter().filter(|entry| entry.system == system);
         let mut failures = own.flat_map(|entry| entry.failures.iter().chain(&entry.consequences));
-        failures.any(|failure| failure.check == crate::failure::CRASH)
+        failures.any(|failure| failure.check == runner::failure::CRASH)
     }
 
     /// Adds the `[[documented]]` entries of the adapter file `description`.
@@ -474,7 +474,7 @@ mod tests {
         let accepted = Accepted { entries: vec![Entry::example(&["pause"], &[stale])] };
         let mut run = Evidence::example(&["pause"], &[stale]);
         assert_eq!(accepted.remaining(&run), []);
-        run.early.push(crate::failure::EarlyFailure {
+        run.early.push(runner::failure::EarlyFailure {
             failure: run.failures[0].clone(),
             faults: BTreeSet::new(),
         });
@@ -486,7 +486,7 @@ mod tests {
         let stale = "check = 'linearizable', anomaly = 'stale-read'";
         let loss = "check = 'linearizable', anomaly = 'not-linearizable'";
         let mut run = Evidence::example(&["pause", "kill"], &[loss]);
-        run.early.push(crate::failure::EarlyFailure {
+        run.early.push(runner::failure::EarlyFailure {
             failure: Signature::example(stale),
             faults: [FaultClass::Outage].into(),
         });
@@ -569,7 +569,7 @@ mod tests {
     fn entries_of_earlier_releases_still_name_their_recoveries() {
         let names = |fields: &str, asked: &str, answer: &str| {
             let seen =
-                crate::failure::Failure::unrecovered(None, asked, Some(answer), String::new());
+                runner::failure::Failure::unrecovered(None, asked, Some(answer), String::new());
             Signature::example(&format!("check = 'recovery', asked = '{asked}'{fields}"))
                 .names(&seen.signature)
         };
@@ -588,7 +588,7 @@ mod tests {
         let accepted = Accepted::default().and_documented(&nats).unwrap();
         let left = |fault: &str, answers: &[&str]| {
             let failure = |answer: &&str| {
-                crate::failure::Failure::unrecovered(None, "status", Some(answer), String::new())
+                runner::failure::Failure::unrecovered(None, "status", Some(answer), String::new())
             };
             let mut run = Evidence::example(&[fault], &[]);
             run.conditions.system = "nats".to_owned();

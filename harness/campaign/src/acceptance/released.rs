@@ -4,18 +4,19 @@
 //! A symptom is only the beginning of a sentence, without its numbers, so the resulting signatures
 //! contain wildcards.
 
-use crate::acceptance::EntrySignatures;
-use crate::failure::{
+use runner::failure::{
     ANY, ASSERTIONS, COMMANDS, CRASH, NOT_LINEARIZABLE, PANICKED, RECOVERY, STALE_READ, Signature,
     without_numbers,
 };
-use crate::scenario::{Damage, Identity, Scenario, Symptom};
+use runner::scenario::{Damage, Identity, Scenario, Symptom};
+
+use crate::acceptance::EntrySignatures;
 
 /// Replaces the old-style symptoms of `finding` with signatures. A finding without symptoms stays
 /// as it is.
 pub(crate) fn upgraded(mut finding: Identity, scenario: &Scenario) -> Identity {
     let workloads = scenario.options.get("workload").unwrap_or_else(|| "register".to_owned());
-    let workloads = Vec::from_iter(crate::run::combined::parts(&workloads));
+    let workloads = Vec::from_iter(runner::run::combined::parts(&workloads));
     let mut named =
         EntrySignatures { failures: finding.failures, consequences: finding.consequences };
     for symptom in std::mem::take(&mut finding.symptoms) {

@@ -7,6 +7,8 @@ use report::exit_code;
 use report::figures::{Figures, Measurement, Operations, Outcome, Phase, Scope};
 use report::recorded_run::{self, ReadRunError, RecordedRun};
 use report::terminal::verdict_word;
+use runner::host::PROCESSOR;
+use runner::run::records::find_runs::find_runs;
 use workloads::checker::Verdict;
 
 use super::case_figures::CaseFigures;
@@ -15,8 +17,6 @@ use super::inputs::Inputs;
 use super::nights::rows_of_case;
 use super::series::{Kind, MILLION, Series};
 use super::turns::Turns;
-use crate::host::PROCESSOR;
-use crate::run::records::find_runs::find_runs;
 
 /// One side of a comparison.
 #[derive(Debug)]

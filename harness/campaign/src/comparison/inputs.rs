@@ -4,11 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use report::results::RunInfo;
+use runner::host::PROCESSOR;
+use runner::scenario::{self, Scenario};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-
-use crate::host::PROCESSOR;
-use crate::scenario::{self, Scenario};
 
 /// Options that only tell one run from its repetitions, or say where the output goes.
 const IGNORED: [&str; 5] = ["seed", "runs", "out", "json", "quiet"];

@@ -3,9 +3,10 @@
 //!
 //! `docs/reference/performance.md` has the measurements behind the margins.
 
+use runner::host::PROCESSOR;
+
 use super::case_figures::CaseFigures;
 use super::series::{Kind, MILLION, Series, median};
-use crate::host::PROCESSOR;
 
 /// A regression is worse by at least this factor.
 const FACTOR_MIN: f64 = 1.2;

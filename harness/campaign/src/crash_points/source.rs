@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 use maud::html;
 use platform::output;
 use quick_junit::Report;
-
 use report::{disk_losses, files, recorded_run, words};
+use runner::run::command_line::{quoted, with_arguments};
+use runner::run::records::own_files::claim;
 use sealed::triggers::Trigger;
 
 use super::{Crashed, Search, slot};
@@ -17,8 +18,6 @@ use crate::executor::folder::{INDEX, JUNIT};
 use crate::executor::jobs::EndedJob;
 use crate::outcome::RunPurpose;
 use crate::render::page::page;
-use crate::run::process::command_line::{quoted, with_arguments};
-use crate::run::records::own_files::claim;
 use crate::scheduling::{FollowUps, PlannedRun, RequiredFaults, RunFeedback, RunSource};
 
 /// The crash points that a search tries, and its progress.

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use runner::run::command_line;
+use runner::run::records::recorded_images;
 use serde::{Deserialize, Serialize};
 
 use super::history::History;
@@ -11,8 +13,6 @@ use crate::acceptance::{Accepted, Entry};
 use crate::executor::node_data::RUNS_WITH_NODE_DATA;
 use crate::executor::shards::Part;
 use crate::outcome::UsualLines;
-use crate::run::process::command_line;
-use crate::run::records::recorded_images;
 
 /// A time step in seconds that keeps two events in order, although JSON rounds their times.
 pub(super) const TICK: f64 = 0.001;

@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
+use runner::run::command_line;
+use runner::run::spec::DEFAULT_SYSTEM;
 use serde::{Deserialize, Serialize};
 
 use super::{Evaluation, ItemKind};
 use crate::grouping::Finding;
-use crate::run::prepare::subject::DEFAULT_SYSTEM;
-use crate::run::process::command_line;
 
 /// The environment variable with a shell command that downloads the job's program and results.
 const FETCH_COMMAND: &str = "BREAKWATER_FETCH_COMMAND";

@@ -3,11 +3,11 @@
 
 use platform::output;
 use report::words;
+use runner::run::phases::control::Observed;
 
 use super::{Item, Untested};
 use crate::executor::controls::Control;
 use crate::outcome::assertions::AssertionCounts;
-use crate::run::phases::control::Observed;
 
 /// One control for each workload and setting. If shards disagree, the failed control is kept.
 pub(super) fn worst_of_each(controls: &[Control]) -> Vec<&Control> {

@@ -9,17 +9,17 @@ use platform::output;
 use report::checklist;
 use report::exit_code::Exit;
 use report::words;
+use runner::failure::{
+    Evidence, HARNESS, InconclusiveCheck, InconclusiveKind, START, Signature, USAGE,
+};
+use runner::run::command_line::quoted;
 use serde::{Deserialize, Serialize};
 
 use super::item::{Item, ItemKind, list_cases};
 use super::{Journal, Request, Untested};
 use crate::executor::jobs::RETRIES_MAX;
-use crate::failure::{
-    Evidence, HARNESS, InconclusiveCheck, InconclusiveKind, START, Signature, USAGE,
-};
 use crate::grouping::Occurrence;
 use crate::outcome::{Observations, RunOutcome, RunPurpose};
-use crate::run::process::command_line::quoted;
 
 /// Maximum length of a quoted reason, in characters.
 const REASON_MAX: usize = 300;

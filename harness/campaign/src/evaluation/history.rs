@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use platform::short_command;
 use report::exit_code::Exit;
+use runner::failure::FaultsAndSettings;
 use serde::{Deserialize, Serialize};
 
 use super::{
     Campaign, CampaignFacts, CaseCounts, Evaluation, FailureAge, Item, ItemKind, Note, Novelty,
 };
-use crate::failure::FaultsAndSettings;
 use crate::grouping::Finding;
 use crate::outcome::FailureId;
 

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use report::exit_code::Exit;
 use report::words;
+use runner::failure::{RECOVERY, Signature};
 use serde::{Deserialize, Serialize};
 
 use super::Request;
 use crate::acceptance::Accepted;
-use crate::failure::{RECOVERY, Signature};
 use crate::grouping::Finding;
 
 /// Maximum number of cases that one sentence names.

@@ -9,6 +9,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use report::exit_code::{Exit, Tally};
+use runner::failure::{Evidence, FaultsAndSettings, Signature, Trigger};
+use runner::run::{World, detection};
+use runner::scenario::{Rate, Symptom};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -18,7 +21,6 @@ use super::journal::ImportedTotals;
 use super::{Campaign, CaseCounts, FailureAge, Request, RunCounts, Untested};
 use crate::acceptance::{self, EntryReport, Label};
 use crate::executor::controls::Control;
-use crate::failure::{Evidence, FaultsAndSettings, Signature, Trigger};
 use crate::grouping::{self, FailureGroup, Finding, Occurrence};
 use crate::outcome::assertions::AssertionCounts;
 use crate::outcome::test_commands::{Executions, TestCommands};
@@ -26,8 +28,6 @@ use crate::outcome::{
     Explanation, FailureId, GeneratedCase, Observations, RunFailure, RunId, RunOutcome, RunPurpose,
     ShrinkStage, UsualLines,
 };
-use crate::run::{World, detection};
-use crate::scenario::{Rate, Symptom};
 
 /// A finding as `findings.json` has it. [`Finding`] and [`RunFailure`] describe the fields.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

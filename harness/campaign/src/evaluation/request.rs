@@ -4,6 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use nemesis::fault::FaultKind;
 use report::exit_code::Exit;
+use runner::run::RunSpec;
+use runner::run::command_line::quoted;
+use runner::run::spec::waivers::parse_waivers;
+use runner::run::spec::waivers::split_waivers;
+use runner::usage::BadUsage;
 use serde::{Deserialize, Serialize};
 use systems::Adapter;
 
@@ -12,10 +17,6 @@ use super::item::{Item, ItemKind};
 use crate::executor::controls::Control;
 use crate::executor::machine::{Machine, MissingCapability};
 use crate::outcome::Observations;
-use crate::run::RunSpec;
-use crate::run::prepare::checklist::{parse_waivers, split_waivers};
-use crate::run::process::command_line::quoted;
-use crate::usage::BadUsage;
 
 /// The user's options that affect the result of a campaign. They are known before the first run.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -106,23 +107,13 @@ pub struct Untested {
 
 impl Untested {
     /// Returns whether the machine can execute the run `spec`, and records what it lacks otherwise.
-    pub fn check_run(
-        &mut self,
-        machine: &Machine,
-        spec: &RunSpec,
-        system: &Adapter,
-    ) -> bool {
+    pub fn check_run(&mut self, machine: &Machine, spec: &RunSpec, system: &Adapter) -> bool {
         let missing = machine.missing_for_run(spec, system);
         missing.map(|it| self.missing.insert(format!("{}-runs", spec.world), it)).is_none()
     }
 
     /// Returns whether the machine can inject the fault `kind`, and records what it lacks otherwise.
-    pub fn check_fault(
-        &mut self,
-        machine: &Machine,
-        spec: &RunSpec,
-        kind: &FaultKind,
-    ) -> bool {
+    pub fn check_fault(&mut self, machine: &Machine, spec: &RunSpec, kind: &FaultKind) -> bool {
         machine
             .missing_for_fault(spec, kind)
             .map(|it| self.missing.insert(kind.name.to_owned(), it))

@@ -7,13 +7,14 @@ mod released;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use runner::failure::{Evidence, InconclusiveCheck, InconclusiveKind};
+use runner::run::phases::control::Observed;
+
 use super::{Campaign, CampaignFacts, Evaluation};
 use crate::acceptance::{Accepted, Entry};
 use crate::executor::controls::Control;
 use crate::executor::machine::MissingCapability;
-use crate::failure::{Evidence, InconclusiveCheck, InconclusiveKind};
 use crate::outcome::{RunId, RunOutcome, RunPurpose};
-use crate::run::phases::control::Observed;
 use crate::scheduling::read_failures;
 
 pub(crate) const PANIC: &str = "check = 'crash', message = 'the segment has vanished'";

@@ -5,9 +5,9 @@ use std::num::NonZeroUsize;
 use clap::Args;
 use platform::output;
 use report::exit_code::Exit;
+use runner::run::records::own_files;
 
 use super::folder::{CampaignFolder, CreationOrder, FolderLock};
-use crate::run::records::own_files;
 
 /// The results that are kept.
 #[derive(Debug, Args)]

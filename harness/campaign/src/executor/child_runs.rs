@@ -20,10 +20,11 @@ use nix::sys::time::TimeSpec;
 use nix::unistd::Pid;
 use platform::own_process::hangup_is_ignored;
 use report::exit_code::Exit;
+use runner::host;
+use runner::run::command_line;
+use runner::run::process::overtime;
 
 use super::disk_space::DiskGuard;
-use crate::host;
-use crate::run::process::{command_line, overtime};
 
 /// The signals that stop a run, and that are forwarded to child runs. They are blocked in this
 /// process, and received by [`ChildRuns::wait_until`] together with SIGCHLD.
@@ -97,7 +98,7 @@ impl ChildRuns {
         command
             .args(arguments)
             .env(command_line::PROGRAM, command_line::program())
-            .env(crate::run::prepare::checklist::LEFT_TO_COMMAND, left_to_command)
+            .env(runner::run::prepare::checklist::LEFT_TO_COMMAND, left_to_command)
             .envs(command_line::embedding())
             .envs(images::environment())
             .envs(overtime_file.map(|file| (overtime::VARIABLE, file)))

@@ -5,17 +5,17 @@ use std::path::Path;
 use std::time::Duration;
 
 use nemesis::fault::{FaultKind, Requirement};
+use runner::run::phases::control::Observed;
+use runner::run::prepare::resolved::ResolvedRun;
+use runner::run::spec::{Breakage, SpareClients};
+use runner::run::{RunSpec, combined};
+use runner::usage::BadUsage;
 use serde::{Deserialize, Serialize};
 use systems::Adapter;
 use workloads::workload::Workload;
 
 use super::child_runs::ChildRuns;
 use super::pool::{ChildRun, Pool, Request};
-use crate::run::phases::control::Observed;
-use crate::run::prepare::resolved::ResolvedRun;
-use crate::run::spec::{Breakage, SpareClients};
-use crate::run::{RunSpec, combined};
-use crate::usage::BadUsage;
 
 /// Most runs for one control. By chance, the operations of a run may leave the initial state.
 const ATTEMPTS_MAX: u64 = 3;
@@ -122,11 +122,7 @@ pub fn with_attempts(
 }
 
 /// Makes the short run `spec` in the folder `out`. None if the user has stopped the command before.
-pub fn execute(
-    runs: &ChildRuns,
-    spec: &RunSpec,
-    out: &Path,
-) -> std::io::Result<Option<ChildRun>> {
+pub fn execute(runs: &ChildRuns, spec: &RunSpec, out: &Path) -> std::io::Result<Option<ChildRun>> {
     let of_services = ResolvedRun::resolve(spec.clone()).map(|run| run.time_of_services());
     let limit = TIMEOUT + spec.recovery_limit * 4 + of_services.unwrap_or_default();
     Pool::new(runs, 1).one_within((), Request::new(spec.clone(), out), limit)

@@ -4,15 +4,16 @@
 use platform::output;
 use report::checklist::{self, CONTROL, RATE_PROBE};
 use report::exit_code::{Exit, Tally};
+use runner::failure::InconclusiveKind;
+use runner::run::prepare::resolved::ResolvedRun;
+use runner::run::spec::random_seed;
+use runner::run::{Finished, RunSpec, tally_of};
+use runner::run::{command_line, start};
 use workloads::checker::{Check, Verdict};
 
 use super::child_runs::ChildRuns;
 use super::pool::ChildRun;
 use super::{controls, rate_probe};
-use crate::failure::InconclusiveKind;
-use crate::run::prepare::resolved::ResolvedRun;
-use crate::run::process::{command_line, start};
-use crate::run::{Finished, RunSpec, random_seed, tally_of};
 
 /// Part of the summary of an earlier run whose cluster did not start. If the main run does not start either,
 /// the command ends as any run whose cluster does not start.
@@ -43,7 +44,7 @@ pub fn make(run: &mut ResolvedRun) -> anyhow::Result<bool> {
             let mut last = None;
             controls::with_attempts(&spec, |spec| {
                 let Some(child) = one(&runs, run, spec, CONTROL)? else {
-                    return Ok((crate::run::phases::control::Observed::Missing, true));
+                    return Ok((runner::run::phases::control::Observed::Missing, true));
                 };
                 let observed = child.observed();
                 let has_results = child.results.is_some();
@@ -110,10 +111,10 @@ fn one(
 /// Returns `otherwise`, unless the run has failed or is undecided. Only such a run keeps its files.
 fn check_of(run: &ChildRun, what: &str, otherwise: Check) -> Check {
     let evidence = run.evidence();
-    let folder = run.folder.as_deref().map(crate::run::relative).unwrap_or_default();
+    let folder = run.folder.as_deref().map(runner::run::relative).unwrap_or_default();
     let undecided = evidence.inconclusive.iter().find(|it| it.kind == InconclusiveKind::Undecided);
     if let Some(failure) = evidence.failures.first() {
-        let found = run.folder.as_deref().and_then(|it| crate::run::detection::find(it, failure));
+        let found = run.folder.as_deref().and_then(|it| runner::run::detection::find(it, failure));
         let found = found.map_or_else(|| failure.to_string(), |it| it.sentence().to_owned());
         let summary = format!("{what} failed the check `{}`: {found}; see {folder}", failure.check);
         // A failed recovery is no violation, and must not hide the exit code 3 of the main run.

@@ -9,15 +9,15 @@ use std::fs;
 use std::path::Path;
 
 use clap::Args;
+use runner::run::records::own_files::{self, OwnFile};
+use runner::run::records::run_files::{self, Private, RunFile};
+use runner::run::records::run_folder::CREATED;
+use runner::run::sealed_world::{WORLD, kept_files, repetition};
 
 use super::file_tree::{copy_file, files_below, link_or_copy};
 use super::folder::{INDEX, JUNIT, SUMMARY};
 use super::pool::{STDERR, STDOUT};
 use super::shards::{MERGED, SHARD};
-use crate::run::records::own_files::{self, OwnFile};
-use crate::run::records::run_files::{self, Private, RunFile};
-use crate::run::records::run_folder::CREATED;
-use crate::run::sealed_world::{WORLD, kept_files, repetition};
 
 /// The kinds of file that may leave.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,9 +53,9 @@ pub fn kind(file: &OwnFile) -> Option<FileKind> {
             RunFile::Private(private) => FileKind::Private(private),
             RunFile::Internal => return None,
         },
-        [kept_files::POOL] => FileKind::Private(Private::MachineFiles),
+        [runner::run::records::KEPT_FILES_POOL] => FileKind::Private(Private::MachineFiles),
         [INDEX | "findings.json" | "functions.txt"] | ["findings", _] => FileKind::Page,
-        [STDOUT | STDERR | crate::scenario::FILE] => FileKind::Record,
+        [STDOUT | STDERR | runner::scenario::FILE] => FileKind::Record,
         // The fault plans of the store's simulation.
         [name] if name.ends_with(".toml") => FileKind::Page,
         [CREATED | JUNIT | SUMMARY | MERGED | SHARD | "record.json" | "hunt.json"]
@@ -105,7 +105,13 @@ pub fn copy(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::run::records::own_files::tests::write;
+
+    fn write(root: &Path, files: &[&str]) {
+        for file in files.iter().map(|file| root.join(file)) {
+            std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+            std::fs::write(file, "").unwrap();
+        }
+    }
 
     #[test]
     fn private_files_leave_only_on_request() {

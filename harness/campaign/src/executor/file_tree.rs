@@ -5,8 +5,7 @@ use std::io;
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::Context;
-
-use crate::usage::BadUsage;
+use runner::usage::BadUsage;
 
 /// The names of the subfolders of `results`. Each may hold the campaigns of one suite, or the
 /// searches.
@@ -27,10 +26,7 @@ pub fn no_results(results: &Path) -> BadUsage {
 
 /// The sorted paths of the entries of `folder` whose type satisfies `is_wanted`. A symbolic link
 /// counts neither as a file nor as a folder.
-pub fn entries(
-    folder: &Path,
-    is_wanted: fn(&FileType) -> bool,
-) -> anyhow::Result<Vec<PathBuf>> {
+pub fn entries(folder: &Path, is_wanted: fn(&FileType) -> bool) -> anyhow::Result<Vec<PathBuf>> {
     let read = || -> io::Result<Vec<PathBuf>> {
         let mut paths = Vec::new();
         for entry in fs::read_dir(folder)? {

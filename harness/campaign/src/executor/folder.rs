@@ -11,12 +11,12 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use platform::output;
 use report::files;
+use runner::run::records::own_files;
+use runner::run::records::run_folder::CREATED;
+use runner::usage::BadUsage;
 use serde::{Deserialize, Serialize};
 
 use super::file_tree::{create_folder, entries};
-use crate::run::records::own_files;
-use crate::run::records::run_folder::CREATED;
-use crate::usage::BadUsage;
 
 /// The subfolder of a campaign that holds one folder per run.
 pub const RUNS: &str = "runs";

@@ -6,6 +6,11 @@ use std::time::{Duration, Instant};
 
 use report::exit_code::Exit;
 use report::files::WriteError;
+use runner::failure::Evidence;
+use runner::run::RunSpec;
+use runner::run::detection::evidence::{has_ended, has_load};
+use runner::run::records::{cut_off, own_files};
+use runner::run::sealed_world::spin;
 
 use super::child_runs::ChildRuns;
 use super::folder::RUNS;
@@ -13,11 +18,6 @@ use super::overruns::ShortRunLimit;
 use super::pool::{ChildRun, Pool, Request};
 use super::run_record::RunRecord;
 use super::running::Running;
-use crate::failure::Evidence;
-use crate::run::RunSpec;
-use crate::run::detection::evidence::{has_ended, has_load};
-use crate::run::records::{cut_off, own_files};
-use crate::run::sealed_world::spin;
 
 /// Estimated time that a run takes beyond its time limit: for the start, the final operations and
 /// the checks.
@@ -107,11 +107,7 @@ pub fn execute(
 }
 
 /// Executes one job. None if a stop signal or a full disk came in between.
-pub fn execute_one(
-    runs: &ChildRuns,
-    root: &Path,
-    job: Job,
-) -> anyhow::Result<Option<EndedJob>> {
+pub fn execute_one(runs: &ChildRuns, root: &Path, job: Job) -> anyhow::Result<Option<EndedJob>> {
     let mut result = None;
     execute(runs, root, vec![job], JobLimits::ONE_AT_A_TIME, Vec::new, |ended| {
         result = Some(ended);
@@ -243,7 +239,7 @@ fn complete_files(run: &mut ChildRun, needs_check: bool) -> anyhow::Result<()> {
     let Some(folder) = run.folder.as_deref() else { return Ok(()) };
     if needs_check && has_load(folder) {
         let recorded = cut_off::read(folder)?;
-        let results = crate::run::judge_recorded(folder, &recorded)?.results;
+        let results = runner::run::judge_recorded(folder, &recorded)?.results;
         (run.exit, run.results) = (results.exit(), Some(results));
     } else if needs_check {
         cut_off::examine_nodes(folder)?;

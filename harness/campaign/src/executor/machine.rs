@@ -11,13 +11,13 @@ use nemesis::faults::{
 };
 use platform::capability::Capability;
 use platform::{Capabilities, FabricChoice, PlatformChoice, own_process, short_command};
+use runner::run::RunSpec;
+use runner::run::command_line;
 use sealed::WorldOptions;
 use serde::{Deserialize, Serialize};
 use systems::Adapter;
 
 use crate::executor::file_tree::{create_folder, remove_folder};
-use crate::run::RunSpec;
-use crate::run::process::command_line;
 
 /// Time limit for each probe: entering a container image, or starting a simulation.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -153,7 +153,7 @@ fn try_container() -> Option<String> {
 /// Tries to run this program with `--version` in a simulation. Returns the simulation's error if
 /// that fails.
 fn try_sealed_world(out: &Path) -> anyhow::Result<Option<sealed::WorldError>> {
-    let folder = out.join(format!(".probe-{}", crate::run::random_seed()));
+    let folder = out.join(format!(".probe-{}", runner::run::spec::random_seed()));
     create_folder(&folder)?;
     let options = WorldOptions {
         folder: folder.clone(),
@@ -172,7 +172,7 @@ fn try_sealed_world(out: &Path) -> anyhow::Result<Option<sealed::WorldError>> {
         leaks_clock: false,
     };
     let mut setup = sealed::Setup::default();
-    setup.fixed_places = Some(crate::run::sealed_world::places::of(None));
+    setup.fixed_places = Some(runner::run::sealed_world::places::of(None));
     setup.needed = vec![options.program.clone()];
     let ended = sealed::run_world(options, setup);
     remove_folder(&folder)?;

@@ -4,7 +4,6 @@
 //! left when the pool is dropped are killed.
 
 use std::collections::VecDeque;
-
 use std::fs::File;
 use std::io::{self, Seek};
 use std::path::{Path, PathBuf};
@@ -17,15 +16,15 @@ use report::checklist::{CONTROL, LIMITS};
 use report::exit_code::Exit;
 use report::recorded_run;
 use report::results::Results;
+use runner::run::RunSpec;
+use runner::run::command_line;
+use runner::run::logs::node_logs;
+use runner::run::records::own_files;
+use runner::run::sealed_world::kept_files;
+use runner::scenario;
 
 use super::child_runs::{ChildRuns, WaitEnd, exit, pass_on};
 use super::file_tree::remove_file;
-use crate::run::RunSpec;
-use crate::run::logs::node_logs;
-use crate::run::process::command_line;
-use crate::run::records::own_files;
-use crate::run::sealed_world::kept_files;
-use crate::scenario;
 
 /// Maximum number of runs per job slot that are started but not yet returned. Limits how far the
 /// pool runs ahead of a slow run whose result must come first.
@@ -259,7 +258,8 @@ impl<'a, T> Pool<'a, T> {
             Request::InFolder { spec, out } => {
                 let mut arguments = spec.child_arguments().map_err(io::Error::other)?;
                 arguments.extend(["--out".into(), out.clone().into()]);
-                let names = [STDOUT, STDERR, LATEST, OVERTIME, kept_files::POOL];
+                let names =
+                    [STDOUT, STDERR, LATEST, OVERTIME, runner::run::records::KEPT_FILES_POOL];
                 own_files::create(&out, &names).map_err(io_error)?;
                 // A run that was killed may have left these files.
                 for name in [LATEST, OVERTIME] {
@@ -376,11 +376,11 @@ impl<'a, T> Pool<'a, T> {
         }
         for run in self.started.iter_mut().filter(|run| run.end.is_none()) {
             // The kernel adds the CPU time of a child when the child is reaped.
-            let before = crate::host::cpu_time();
+            let before = runner::host::cpu_time();
             run.end = run.child.try_wait()?.map(|status| ChildEnd {
                 status,
                 took: run.began.elapsed(),
-                cpu: crate::host::cpu_time().saturating_sub(before),
+                cpu: runner::host::cpu_time().saturating_sub(before),
             });
         }
         Ok(())

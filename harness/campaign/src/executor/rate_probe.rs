@@ -7,14 +7,14 @@ use std::time::Duration;
 use platform::output;
 use record::refusal;
 use report::recorded_run::RecordedRun;
+use runner::run::RunSpec;
+use runner::run::prepare::resolved::ResolvedRun;
+use runner::run::spec::SpareClients;
+use runner::usage::BadUsage;
 use workloads::history::{Event, EventKind};
 
 use super::controls::SYSTEM_OPTIONS;
 use super::pool::ChildRun;
-use crate::run::RunSpec;
-use crate::run::prepare::resolved::ResolvedRun;
-use crate::run::spec::SpareClients;
-use crate::usage::BadUsage;
 
 /// The duration of the load in the probe run.
 const LENGTH: Duration = Duration::from_secs(2);

@@ -1,12 +1,12 @@
 //! Reads the [`Evidence`] of a child run, and adds what the exit of its process shows.
 
 use report::exit_code::Exit;
-
-use super::pool::ChildRun;
-use crate::failure::{
+use runner::failure::{
     Evidence, FaultEffects, HARNESS, InconclusiveCheck, InconclusiveKind, RECOVERY, USAGE,
 };
-use crate::run::detection::evidence::{has_ended, has_load, read};
+use runner::run::detection::evidence::{has_ended, has_load, read};
+
+use super::pool::ChildRun;
 
 /// Number of lines of stderr that are quoted for a run without results.
 const STDERR_LINES: usize = 4;

@@ -9,12 +9,12 @@ use report::coverage::CoverageCell;
 use report::exit_code::Exit;
 use report::results::Results;
 use report::{recorded_run, words};
+use runner::failure::{Evidence, Signature};
 use serde::{Deserialize, Serialize};
 
 use super::jobs::Job;
 use super::key_figures::KeyFigures;
 use super::pool::ChildRun;
-use crate::failure::{Evidence, Signature};
 
 /// Maximum number of lines from the end of stderr that are stored for a run without results.
 const STDERR_LINES: usize = 3;

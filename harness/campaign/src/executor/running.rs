@@ -10,16 +10,16 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 use platform::output;
+use runner::run::detection::evidence::has_ended;
+use runner::run::prepare::resolved::ResolvedRun;
+use runner::run::process::overtime::EXTRA_LIMITS;
+use runner::run::sealed_world;
 
 use super::child_runs::{pass_on, signal_tracer};
 use super::folder::now;
 use super::jobs::Job;
 use super::pool::{LATEST, OVERTIME};
 use super::progress::{HangDetector, ProgressSnapshot};
-use crate::run::detection::evidence::has_ended;
-use crate::run::prepare::resolved::ResolvedRun;
-use crate::run::process::overtime::EXTRA_LIMITS;
-use crate::run::sealed_world;
 
 /// A stopped run is aborted if it records nothing for this long. An aborted simulation then reports
 /// whether a node was spinning.
@@ -84,7 +84,7 @@ impl Running {
     fn look_for_hang(&mut self, child: &Child) {
         // Clients that restart during an outage burn CPU time too, which says nothing about the
         // system.
-        let cpu = || crate::host::cpu_time_of_tree(child.id(), sealed_world::is_harness_inside);
+        let cpu = || runner::host::cpu_time_of_tree(child.id(), sealed_world::is_harness_inside);
         let sample = ProgressSnapshot::read(&self.out.join(LATEST), cpu);
         // One test command may compute for minutes before it succeeds.
         let has_operations = || {

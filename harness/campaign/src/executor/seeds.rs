@@ -2,12 +2,11 @@
 
 use nemesis::fault::{ClusterShape, is_all, parse_faults};
 use nemesis::plan::PlannedFault;
+use runner::run::RunSpec;
+use runner::run::prepare::plans::drawn_plan;
+use runner::run::prepare::subject::Subject;
 use systems::setup::{SetupSpec, processes};
 use workloads::registry::workload;
-
-use crate::run::RunSpec;
-use crate::run::prepare::plans::drawn_plan;
-use crate::run::prepare::subject::Subject;
 
 /// Upper limit for the seeds of runs, so that they are short enough to type.
 pub const SEED_LIMIT: u64 = 1_000_000_000;
@@ -51,7 +50,7 @@ fn first_seed(spec: &RunSpec, seed: u64) -> Option<u64> {
 /// with which a fault in `plan` finds the leader.
 fn is_prevented_by_setup(plan: &[PlannedFault], spec: &RunSpec, seed: u64) -> bool {
     plan.iter().any(|planned| planned.fault.footprint(spec.nodes.into()).needs_leader())
-        && crate::run::combined::parts(&spec.workload).filter_map(workload).any(|workload| {
+        && runner::run::combined::parts(&spec.workload).filter_map(workload).any(|workload| {
             processes::locks_out_operators(&processes::draw(seed, &spec.setup, workload.interface))
         })
         && has_process_setup(spec)

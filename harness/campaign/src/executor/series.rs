@@ -4,11 +4,11 @@
 use platform::output;
 use report::exit_code::{Exit, Tally};
 use report::terminal::{self, Colour};
+use runner::run::prepare::resolved::ResolvedRun;
 use workloads::checker::Verdict;
 
 use super::child_runs::ChildRuns;
 use super::pool::{Pool, Request, cores};
-use crate::run::prepare::resolved::ResolvedRun;
 
 /// A run could not be started or waited for.
 #[derive(Debug, thiserror::Error)]

@@ -5,10 +5,10 @@
 //! applies only to the scenario, and only to runs in which every fault had an effect.
 
 use report::exit_code::{Exit, Tally};
+use runner::scenario::Rate;
 
 use crate::executor::jobs::RETRIES_MAX;
 use crate::explain::oracle::OracleAnswer;
-use crate::scenario::Rate;
 
 /// `confirm` passes once the probability of having missed the defect is at most this.
 const MISS_PROBABILITY_MAX: f64 = 0.01;

@@ -8,22 +8,22 @@ use std::time::Duration;
 use nemesis::sequence::postponement;
 use record::{FaultOutcome, FaultRecord};
 use report::recorded_run;
+use runner::failure::Signature;
+use runner::failure::title;
+use runner::run::detection::evidence;
+use runner::run::prepare::moved;
+use runner::run::prepare::near;
+use runner::run::spec::DEFAULT_SYSTEM;
+use runner::run::{RunSpec, detection};
+use runner::scenario::{
+    BegunStep, Identity, Scenario, ScenarioError, Step, time_in_steps, triggered_at,
+};
+use runner::usage::BadUsage;
 
 use crate::acceptance::EntrySignatures;
 use crate::acceptance::released;
 use crate::acceptance::{Accepted, AcceptedFile};
-use crate::failure::Signature;
-use crate::failure::title;
 use crate::grouping;
-use crate::run::detection::evidence;
-use crate::run::prepare::moved;
-use crate::run::prepare::subject::DEFAULT_SYSTEM;
-use crate::run::sealed_world::near;
-use crate::run::{RunSpec, detection};
-use crate::scenario::{
-    BegunStep, Identity, Scenario, ScenarioError, Step, time_in_steps, triggered_at,
-};
-use crate::usage::BadUsage;
 
 /// The options that a kept scenario lists even if they have their default values, for the reader's
 /// sake.
@@ -138,7 +138,7 @@ pub(super) fn faults_of(run: &Path) -> Result<Vec<FaultRecord>, recorded_run::Re
 /// The path of the adapter file that `given` uses, where `given` is a run folder or the file of a
 /// finding.
 pub fn description_of(given: &Path) -> Option<PathBuf> {
-    let file = if given.is_dir() { given.join(crate::scenario::FILE) } else { file_of(given) };
+    let file = if given.is_dir() { given.join(runner::scenario::FILE) } else { file_of(given) };
     Scenario::read(&file).ok()?.options.get("adapter").map(PathBuf::from)
 }
 
@@ -174,7 +174,7 @@ fn scenario(run: &Path) -> anyhow::Result<Scenario> {
     let looks_earlier = spec.changed_options().contains(&"fabric");
     scenario.options.retain(|name, value| match name {
         "system" => spec.adapter.is_none(),
-        crate::scenario::LIMIT => true,
+        runner::scenario::LIMIT => true,
         // These options only decide which steps are drawn, and the scenario lists its steps.
         "faults-at-once" | "interval" | "program" => false,
         "first-start" | "spares" if looks_earlier => true,

@@ -3,8 +3,9 @@
 
 use std::fmt;
 
+use runner::failure::{Evidence, FaultEffects, Signature};
+
 use crate::acceptance::Accepted;
-use crate::failure::{Evidence, FaultEffects, Signature};
 
 /// Whether a run reproduced the failure that an [`Oracle`] looks for.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -78,7 +79,7 @@ impl fmt::Display for OracleAnswer {
 mod tests {
     use super::*;
     use crate::acceptance::Entry;
-    use crate::failure::{InconclusiveCheck, InconclusiveKind};
+    use runner::failure::{InconclusiveCheck, InconclusiveKind};
 
     const LOST: &str = "check = 'crash', message = 'lost'";
     const GAUGE: &str = "check = 'crash', message = 'gauge'";

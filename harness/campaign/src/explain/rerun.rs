@@ -6,16 +6,16 @@ use clap::Args;
 use platform::output;
 use report::recorded_run;
 use report::results::RunInfo;
+use runner::run::RunSpec;
+use runner::run::prepare::moved;
+use runner::run::prepare::subject::Subject;
+use runner::run::records::{recorded_images, recorded_variables};
+use runner::run::sealed_world::{kept_files, repetition};
 use serde::{Deserialize, Serialize};
 
 use crate::acceptance::{Accepted, AcceptedFile};
 use crate::executor::pool::cores;
 use crate::explain::kept_test;
-use crate::run::RunSpec;
-use crate::run::prepare::moved;
-use crate::run::prepare::subject::Subject;
-use crate::run::records::{recorded_images, recorded_variables};
-use crate::run::sealed_world::{kept_files, repetition};
 
 /// Cores for each run in the real world, whose result depends on its timing.
 const CORES_OF_A_REAL_RUN: usize = 4;
@@ -70,10 +70,10 @@ impl RerunOptions {
         let _ = recorded_images::load(&info, |_| true);
         let description = unchanged(run).ok().and_then(|spec| spec.adapter.clone());
         kept_files::restore(run, description.as_deref()).map_err(|error| {
-            let folder = run.join(kept_files::FOLDER);
+            let folder = run.join(runner::run::records::KEPT_FILES);
             let hint = "hint: without that folder, the run uses the files of this machine";
             let text = format!("restore {}: {error:#}\n{hint}", folder.display());
-            crate::usage::BadUsage(text).into()
+            runner::usage::BadUsage(text).into()
         })
     }
 
@@ -111,19 +111,19 @@ impl RerunOptions {
 }
 
 /// The accepted findings that `shrink` and `why` pass over in the run in this folder.
-pub fn accepted(run: &Path) -> Result<Accepted, crate::usage::BadUsage> {
+pub fn accepted(run: &Path) -> Result<Accepted, runner::usage::BadUsage> {
     AcceptedFile::default().or_beside(kept_test::description_of(run).as_deref()).read()
 }
 
 /// The run in this folder, from its own scenario file, with the paths that its files have now.
-pub fn unchanged(run: &Path) -> Result<RunSpec, crate::usage::BadUsage> {
-    RunSpec::from_scenario(run.join(crate::scenario::FILE)).map(moved::followed)
+pub fn unchanged(run: &Path) -> Result<RunSpec, runner::usage::BadUsage> {
+    RunSpec::from_scenario(run.join(runner::scenario::FILE)).map(moved::followed)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::run::World;
+    use runner::run::World;
 
     #[test]
     fn real_runs_get_more_cores_and_an_external_cluster_one_run() {

@@ -6,13 +6,14 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use runner::run::RunSpec;
+use runner::scenario::Rate;
+
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::jobs::ends_by;
 use crate::executor::pool::{ChildRun, Pool, Request, cancel_signal};
 use crate::explain::kept_test;
 use crate::explain::oracle::{Oracle, OracleAnswer};
-use crate::run::RunSpec;
-use crate::scenario::Rate;
 
 /// A failure rate is precise enough once either this many runs have failed, or this many were
 /// conclusive.

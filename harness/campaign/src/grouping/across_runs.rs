@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use runner::failure::{RECOVERY, SPIN, Signature};
+
 use super::profile::Profile;
 use super::{Finding, Occurrence};
-use crate::failure::{RECOVERY, SPIN, Signature};
 use crate::outcome::{Explanation, FailureId, RunOutcome, RunPurpose};
 
 /// The occurrences that will become one finding.

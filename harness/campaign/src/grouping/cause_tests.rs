@@ -1,44 +1,45 @@
 //! Tests that the failures which a run links to one cause form one group.
 
+use runner::failure::{Failure, Signature};
+use runner::run::detection::causes::{link_to_crashes, without_duplicates};
+
 use super::group_failures;
-use crate::failure::{Failure, Signature};
-use crate::run::detection::causes::{link_to_crashes, without_duplicates};
 
-    const PANIC: &str = "check = 'crash', message = 'panicked: x'";
-    const SIGNAL: &str = "check = 'crash', ended = 'SIGSEGV'";
-    const LOOP: &str = "check = 'progress'";
-    const DEAF: &str = "check = 'recovery', asked = 'status', message = 'timeout'";
+const PANIC: &str = "check = 'crash', message = 'panicked: x'";
+const SIGNAL: &str = "check = 'crash', ended = 'SIGSEGV'";
+const LOOP: &str = "check = 'progress'";
+const DEAF: &str = "check = 'recovery', asked = 'status', message = 'timeout'";
 
-    /// The sizes of the groups of failures in a run of three nodes.
-    fn groups(failures: &[(&str, &str)]) -> Vec<usize> {
-        let mut failures = Vec::from_iter(failures.iter().map(|(node, fields)| {
-            let signature = Signature::example(fields);
-            Failure {
-                is_first_of_last_process: *fields == PANIC,
-                exit: signature.ended.clone(),
-                ..Failure::new(signature, node.to_string().try_into().ok(), String::new())
-            }
-        }));
-        link_to_crashes(&mut failures, 3);
-        group_failures(without_duplicates(failures)).iter().map(|it| it.others.len() + 1).collect()
-    }
+/// The sizes of the groups of failures in a run of three nodes.
+fn groups(failures: &[(&str, &str)]) -> Vec<usize> {
+    let mut failures = Vec::from_iter(failures.iter().map(|(node, fields)| {
+        let signature = Signature::example(fields);
+        Failure {
+            is_first_of_last_process: *fields == PANIC,
+            exit: signature.ended.clone(),
+            ..Failure::new(signature, node.to_string().try_into().ok(), String::new())
+        }
+    }));
+    link_to_crashes(&mut failures, 3);
+    group_failures(without_duplicates(failures)).iter().map(|it| it.others.len() + 1).collect()
+}
 
-    #[test]
-    fn the_failed_recovery_of_a_node_belongs_to_its_exit_or_else_to_its_panic() {
-        assert_eq!(groups(&[("n1", DEAF), ("n1", PANIC)]), [2]);
-        assert_eq!(groups(&[("", DEAF), ("n1", PANIC)]), [2]);
-        assert_eq!(groups(&[("n1", DEAF), ("n1", SIGNAL), ("n1", PANIC)]), [1, 2]);
-    }
+#[test]
+fn the_failed_recovery_of_a_node_belongs_to_its_exit_or_else_to_its_panic() {
+    assert_eq!(groups(&[("n1", DEAF), ("n1", PANIC)]), [2]);
+    assert_eq!(groups(&[("", DEAF), ("n1", PANIC)]), [2]);
+    assert_eq!(groups(&[("n1", DEAF), ("n1", SIGNAL), ("n1", PANIC)]), [1, 2]);
+}
 
-    #[test]
-    fn an_endless_loop_belongs_to_a_panic_unless_another_node_spins() {
-        let with_spin = |node| groups(&[(node, LOOP), ("n1", PANIC)]).len();
-        assert_eq!(["n1", "", "n2"].map(with_spin), [1, 1, 2]);
-    }
+#[test]
+fn an_endless_loop_belongs_to_a_panic_unless_another_node_spins() {
+    let with_spin = |node| groups(&[(node, LOOP), ("n1", PANIC)]).len();
+    assert_eq!(["n1", "", "n2"].map(with_spin), [1, 1, 2]);
+}
 
-    #[test]
-    fn the_hang_of_another_node_belongs_to_a_panic_only_if_no_majority_is_left() {
-        assert_eq!(groups(&[("n2", DEAF), ("n1", PANIC)]), [1, 1]);
-        assert_eq!(groups(&[("n1", DEAF), ("n2", DEAF), ("n1", PANIC)]), [1, 1]);
-        assert_eq!(groups(&[("n3", DEAF), ("n1", PANIC), ("n2", PANIC)]), [2]);
-    }
+#[test]
+fn the_hang_of_another_node_belongs_to_a_panic_only_if_no_majority_is_left() {
+    assert_eq!(groups(&[("n2", DEAF), ("n1", PANIC)]), [1, 1]);
+    assert_eq!(groups(&[("n1", DEAF), ("n2", DEAF), ("n1", PANIC)]), [1, 1]);
+    assert_eq!(groups(&[("n3", DEAF), ("n1", PANIC), ("n2", PANIC)]), [2]);
+}

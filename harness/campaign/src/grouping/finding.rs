@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use platform::output;
 use report::words;
+use runner::failure::{FaultsAndSettings, SPIN, START, Signature, Trigger, title};
+use runner::scenario::Rate;
 
 use super::Occurrence;
 use super::across_runs::{FindingContext, OccurrenceGroup};
 use super::profile::Profile;
 use crate::acceptance::Label;
-use crate::failure::{FaultsAndSettings, SPIN, START, Signature, Trigger, title};
 use crate::outcome::{Explanation, FailureId, RunOutcome, RunPurpose};
-use crate::scenario::Rate;
 
 /// All failed runs that probably show one defect. A finding gets one page, and one row in the table of
 /// results. Findings are never stored or updated: each evaluation computes them from the runs.

@@ -8,9 +8,9 @@
 //! Grouping uses heuristics, and therefore never decides whether a campaign passes: a failure that is
 //! not accepted fails the campaign in whichever finding it lands.
 
+mod across_runs;
 #[cfg(test)]
 mod cause_tests;
-mod across_runs;
 mod finding;
 mod occurrence;
 mod profile;

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use runner::failure::{FaultsAndSettings, Signature};
+
 use crate::acceptance::{Accepted, Entry, Label};
-use crate::failure::{FaultsAndSettings, Signature};
 use crate::outcome::{FailureId, RunFailure, RunOutcome};
 
 /// The failures of one run that belong to one finding. A run with a crash and a lost write, for

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use nemesis::FaultClass;
+use runner::failure::{FaultsAndSettings, RECOVERY, STALE_READ, Signature, Trigger, WENT_BACK};
 
 use super::Occurrence;
 use crate::acceptance::Label;
-use crate::failure::{FaultsAndSettings, RECOVERY, STALE_READ, Signature, Trigger, WENT_BACK};
 
 /// The distinct failures and faults of a finding's runs. Comparing these sets instead of the runs
 /// keeps the time for grouping linear in the number of runs.

@@ -3,13 +3,14 @@
 
 use std::path::Path;
 
-use crate::acceptance::Accepted;
-use crate::failure::{
+use runner::failure::{
     AGREEMENT, CRASH, Failure, IMPOSSIBLE_RESULT, RECOVERY, REPLICA_BEHIND, REPLICAS, STALE_READ,
     Signature, TERMS, WENT_BACK,
 };
-use crate::run::detection;
-use crate::run::detection::evidence;
+use runner::run::detection;
+use runner::run::detection::evidence;
+
+use crate::acceptance::Accepted;
 
 /// Anomalies in causal order: each may cause those after it. For example, a refused write that
 /// takes effect can make replicas differ, and then a watch seems to miss changes.

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use runner::failure::Trigger;
+use runner::scenario::Rate;
 use serde::{Deserialize, Serialize};
 
 use super::{FailureId, RunOutcome};
-use crate::failure::Trigger;
-use crate::scenario::Rate;
 
 /// All that is known about the cause of one failure of one run. An explanation affects how failures
 /// are grouped and shown, but never whether a campaign passes.

@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use runner::run::{RunSpec, World};
+use runner::usage::BadUsage;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-
-use crate::run::{RunSpec, World};
-use crate::usage::BadUsage;
 
 const NO_FAULTS: &str = "none";
 

@@ -17,6 +17,7 @@ mod usual_lines;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use runner::failure::{Evidence, Signature};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::explanation::{Explanation, ShrinkStage};
@@ -24,7 +25,6 @@ pub use self::generated_case::GeneratedCase;
 pub(crate) use self::observations::Observations;
 pub(crate) use self::usual_lines::UsualLines;
 use crate::acceptance::Label;
-use crate::failure::{Evidence, Signature};
 
 /// Identifies a run. The number is random, so that the runs of different shards differ too.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -137,7 +137,7 @@ pub struct RunFailure {
 impl RunId {
     pub fn random() -> RunId {
         // Fewer than 53 bits, because JSON tools such as jq round larger numbers.
-        RunId(crate::run::random_seed() << 22 ^ crate::run::random_seed())
+        RunId(runner::run::spec::random_seed() << 22 ^ runner::run::spec::random_seed())
     }
 }
 

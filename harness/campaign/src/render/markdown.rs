@@ -7,9 +7,9 @@ use std::path::Path;
 
 use platform::output;
 use report::{files, words};
+use runner::run::records::own_files::claim;
 
 use crate::executor::folder::SUMMARY;
-use crate::run::records::own_files::claim;
 
 /// The environment variable that names the file which GitHub Actions shows on the page of a job.
 const JOB_SUMMARY_VARIABLE: &str = "GITHUB_STEP_SUMMARY";

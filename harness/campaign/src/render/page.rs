@@ -20,11 +20,7 @@ pub fn page(title: &str, body: Markup, footer: &str) -> String {
 }
 
 /// A table that scrolls sideways on a narrow screen. `label` names it for screen readers.
-pub fn table(
-    label: &str,
-    headings: &[&str],
-    rows: impl IntoIterator<Item = Markup>,
-) -> Markup {
+pub fn table(label: &str, headings: &[&str], rows: impl IntoIterator<Item = Markup>) -> Markup {
     html! {
         div.scroll tabindex="0" role="region" aria-label=(label) { table {
             thead { tr { @for heading in headings { th { (heading) } } } }

@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
+use runner::run::command_line::{quoted, with_arguments};
+use runner::scenario::Scenario;
+
 use crate::explain::kept_test;
-use crate::run::process::command_line::{quoted, with_arguments};
-use crate::scenario::Scenario;
 
 /// The file to which a command writes its scenario.
 const FILE: &str = "breakwater-finding.toml";

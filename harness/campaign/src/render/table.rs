@@ -7,11 +7,11 @@ use platform::output::one_line;
 use report::exit_code::Exit;
 use report::html::{verdict_class, verdict_mark, words_apart};
 use report::words;
+use runner::run::command_line;
 
 use crate::evaluation::{Evaluation, FailureAge, Item, ItemKind, Note, Novelty, finding_file};
 use crate::render::markdown::{JobSummary, escaped};
 use crate::render::page::{encode_path, sign};
-use crate::run::process::command_line;
 
 /// The environment variable with the address at which the output of `site` is published. If it is set,
 /// the links in `summary.md` point there.

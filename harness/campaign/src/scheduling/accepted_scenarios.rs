@@ -3,6 +3,10 @@
 use std::path::Path;
 
 use report::words;
+use runner::failure::FaultEffects;
+use runner::run::prepare::subject::Subject;
+use runner::run::{RunSpec, World};
+use runner::scenario::BegunStep;
 
 use super::Driver;
 use crate::acceptance::EntryReport;
@@ -10,10 +14,6 @@ use crate::executor::folder::RUNS;
 use crate::executor::jobs::{Job, execute_one};
 use crate::executor::pool::through_scenario;
 use crate::explain::oracle::{Oracle, OracleAnswer};
-use crate::failure::FaultEffects;
-use crate::run::prepare::subject::Subject;
-use crate::run::{RunSpec, World};
-use crate::scenario::BegunStep;
 
 /// Maximum number of runs of one scenario in a campaign.
 const RUNS_MAX: u32 = 4;
@@ -70,7 +70,7 @@ impl Driver<'_> {
         {
             let seed = spec.seed.unwrap_or_default().wrapping_add(report.runs.into());
             report.runs += 1;
-            let slot = format!("accepted-{}-{}", position + 1, crate::run::random_seed());
+            let slot = format!("accepted-{}-{}", position + 1, runner::run::spec::random_seed());
             let written = through_scenario(&spec, String::new(), &root.join(RUNS).join(&slot))?;
             let job = Job {
                 is_short: spec.is_sealed(),

@@ -2,6 +2,9 @@
 
 use platform::output;
 use report::checklist::CONTROL;
+use runner::run::RunSpec;
+use runner::run::phases::control::Observed;
+use runner::run::spec::random_seed;
 use systems::Adapter;
 
 use super::read_outcome::{FinishedRun, read_outcome};
@@ -12,8 +15,6 @@ use crate::executor::controls::{self, Control};
 use crate::executor::folder::RUNS;
 use crate::executor::jobs::Job;
 use crate::outcome::RunPurpose;
-use crate::run::phases::control::Observed;
-use crate::run::{RunSpec, random_seed};
 
 /// Runs that share their negative controls, because they have the same system, settings and `--world`.
 pub(crate) struct ControlGroup<'a> {

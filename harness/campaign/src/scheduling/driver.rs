@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use report::exit_code::Exit;
 use report::trace::{Row, Trace};
+use runner::run::records::own_files;
 
 use super::follow_ups::{Deadlines, FollowUps};
 use super::read_outcome::{FinishedRun, read_outcome};
@@ -21,7 +22,6 @@ use crate::executor::node_data;
 use crate::explain::isolate::ExperimentSpace;
 use crate::outcome::{RunId, RunOutcome, RunPurpose};
 use crate::render::finding_page::FindingPages;
-use crate::run::records::own_files;
 
 /// Default time that runs may continue after the budget is used up, before they are stopped.
 pub(crate) const GRACE: Duration = Duration::from_secs(30);
@@ -105,11 +105,7 @@ impl<'a> Driver<'a> {
     }
 
     /// Executes the runs of `source` until it has no more, or the deadline of `limits` has passed.
-    pub fn run(
-        &mut self,
-        source: &mut dyn RunSource,
-        limits: JobLimits,
-    ) -> anyhow::Result<()> {
+    pub fn run(&mut self, source: &mut dyn RunSource, limits: JobLimits) -> anyhow::Result<()> {
         self.grace = limits.grace.unwrap_or(GRACE);
         self.recorder.clock.get_or_insert_with(Instant::now);
         self.execute(source, limits, |source, evaluation, follow_ups| {

@@ -7,6 +7,8 @@ use std::time::{Duration, Instant};
 
 use platform::output;
 use report::trace::Trace;
+use runner::failure::FaultEffects;
+use runner::run::records::own_files;
 
 use super::read_outcome::read_smaller_run;
 use super::{Driver, RunSource};
@@ -18,10 +20,8 @@ use crate::explain::seeds::{SeedSweep, is_measured};
 use crate::explain::shrink::{self, ShrinkSpec, ShrinkTarget};
 use crate::explain::why::{self, WhySpec};
 use crate::explain::{Verbosity, trace};
-use crate::failure::FaultEffects;
 use crate::grouping::Finding;
 use crate::outcome::{Explanation, ShrinkStage};
-use crate::run::records::own_files;
 
 /// One kind of work that is done for each finding in turn, such as shrinking.
 struct ExplanationPass {

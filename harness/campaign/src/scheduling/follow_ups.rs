@@ -7,6 +7,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use platform::output;
+use runner::failure::{START, Signature};
+use runner::run::records::own_files;
+use runner::run::{RunSpec, detection};
 
 use super::PlannedRun;
 use super::read_outcome::read_smaller_run;
@@ -18,11 +21,8 @@ use crate::executor::jobs::{EndedJob, Job, ends_by};
 use crate::executor::pool::{LATEST, through_scenario};
 use crate::executor::run_record::relative;
 use crate::explain::isolate::{ExperimentSpace, Isolation, NextExperiment, in_real_world};
-use crate::failure::{START, Signature};
 use crate::grouping::Finding;
 use crate::outcome::{Explanation, FailureId, GeneratedCase, RunId, RunPurpose, ShrinkStage};
-use crate::run::records::own_files;
-use crate::run::{RunSpec, detection};
 
 /// Maximum number of real runs for a finding that is suspected of being an artefact of the simulation.
 const REAL_RUNS_OF_A_SUSPECT: u32 = 3;
@@ -94,11 +94,7 @@ impl FollowUps {
     }
 
     /// The next real-world check or experiment, if one is due and can end before its deadline.
-    pub fn next(
-        &mut self,
-        evaluation: &Evaluation,
-        deadlines: Deadlines,
-    ) -> Option<PlannedRun> {
+    pub fn next(&mut self, evaluation: &Evaluation, deadlines: Deadlines) -> Option<PlannedRun> {
         let is_idle = |finding: &&Finding| {
             self.running.values().all(|(about, _)| *about != finding.example.id())
         };

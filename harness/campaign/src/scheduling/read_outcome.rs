@@ -8,24 +8,24 @@ use record::{EVENT, FaultRecord};
 use report::assertions::Assertions;
 use report::results::{DESCRIPTION, LIMITS};
 use report::{recorded_run, terminal};
+use runner::failure::{
+    AGREEMENT, ASSERTIONS, COMMANDS, DURABILITY, Evidence, Failure, FaultEffects, HARNESS,
+    RECOVERY, START, Signature, TERMS, USAGE, is_limit, title,
+};
+use runner::run::command_line;
+use runner::run::sealed_world::repetition;
+use runner::run::{RunSpec, combined, detection};
 use workloads::checker::{Verdict, checker};
 
 use super::{RequiredFaults, RunPlan};
 use crate::executor::pool::ChildRun;
 use crate::executor::run_record::relative;
 use crate::explain::kept_test::KeptTest;
-use crate::failure::{
-    AGREEMENT, ASSERTIONS, COMMANDS, DURABILITY, Evidence, Failure, FaultEffects, HARNESS,
-    RECOVERY, START, Signature, TERMS, USAGE, is_limit, title,
-};
 use crate::grouping::group_failures;
 use crate::outcome::assertions::AssertionCounts;
 use crate::outcome::test_commands::TestCommands;
 use crate::outcome::{Observations, RunFailure, RunId, RunOutcome, RunPurpose};
 use crate::render::portable_command;
-use crate::run::process::command_line;
-use crate::run::sealed_world::repetition;
-use crate::run::{RunSpec, combined, detection};
 
 /// A run whose process has ended, and whose files still exist.
 pub(crate) struct FinishedRun<'a> {
@@ -78,7 +78,7 @@ pub(crate) fn read_outcome(root: &Path, plan: RunPlan, run: &FinishedRun<'_>) ->
         outcome.portable_command =
             of_options.into_iter().chain(of_scenario).min_by_key(String::len).unwrap_or_default();
         outcome.generated = plan.generated.map(Box::new);
-        outcome.cpu_seconds = Some(crate::host::cpu_time().as_secs_f64());
+        outcome.cpu_seconds = Some(runner::host::cpu_time().as_secs_f64());
     } else if !outcome.evidence.inconclusive.is_empty() {
         outcome.portable_command = portable_command::relative(&own_command());
     }
@@ -230,7 +230,7 @@ fn checked_limits(folder: &Path) -> BTreeMap<String, bool> {
 }
 
 fn scenario_command(folder: &Path) -> String {
-    let scenario = command_line::quoted(folder.join(crate::scenario::FILE).as_os_str());
+    let scenario = command_line::quoted(folder.join(runner::scenario::FILE).as_os_str());
     command_line::with_arguments(&[format!("--scenario {scenario}")])
 }
 

@@ -11,6 +11,9 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use platform::output;
 use report::words;
+use runner::failure::{HARNESS, InconclusiveCheck, InconclusiveKind, RECOVERY};
+use runner::run::RunSpec;
+use runner::run::records::own_files;
 use serde::{Deserialize, Serialize};
 
 use super::{Driver, PlannedRun, RunPlan, RunSource};
@@ -18,10 +21,7 @@ use crate::executor::file_tree::{entries, remove_file};
 use crate::executor::folder::{RUNS, now};
 use crate::executor::jobs::{EndedJob, Job};
 use crate::executor::pool::through_scenario;
-use crate::failure::{HARNESS, InconclusiveCheck, InconclusiveKind, RECOVERY};
 use crate::outcome::{RunId, RunPurpose};
-use crate::run::RunSpec;
-use crate::run::records::own_files;
 
 /// The name of the note.
 const STARTED: &str = "started.json";
@@ -133,7 +133,7 @@ impl Driver<'_> {
             // The files of a simulated run do not show all its failures, and a search never makes a run twice.
             let Job { spec, seed, slot, .. } = &ended.job;
             if ended.run.interrupted && spec.is_sealed() && plan.purpose == RunPurpose::Generated {
-                let slot = format!("{slot}-again-{}", crate::run::random_seed());
+                let slot = format!("{slot}-again-{}", runner::run::spec::random_seed());
                 let spec = through_scenario(spec, String::new(), &root.join(RUNS).join(&slot))?;
                 let job = Job { is_short: true, ..Job::new(&slot, spec, *seed, slot.clone()) };
                 let mut planned = vec![PlannedRun { job, plan }];

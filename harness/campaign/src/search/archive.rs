@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use runner::run::records::own_files;
+
 use super::GROUP;
 use super::state::{FILE, State, verdict_words};
 use crate::evaluation::COMPARED_MAX;
 use crate::executor::archive::{ExportedCampaign, Pruned, Retention};
 use crate::executor::exported;
 use crate::executor::folder::{CampaignFolder, CampaignFolders};
-use crate::run::records::own_files;
 
 /// A search in its folder.
 pub(super) struct StoredSearch {

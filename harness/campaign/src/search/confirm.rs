@@ -7,6 +7,9 @@ use std::time::{Duration, Instant};
 
 use platform::output;
 use report::recorded_run::RecordedRun;
+use runner::run::prepare::subject::Subject;
+use runner::run::{RunSpec, sealed_world};
+use runner::scenario::{Identity, Step};
 
 use super::corpus::Corpus;
 use super::places::Places;
@@ -20,9 +23,6 @@ use crate::executor::pool::through_scenario;
 use crate::explain::confirmation::{Confirmation, RunOrigin};
 use crate::explain::oracle::{Oracle, OracleAnswer};
 use crate::explain::seeds::ask_about_steps;
-use crate::run::prepare::subject::Subject;
-use crate::run::{RunSpec, sealed_world};
-use crate::scenario::{Identity, Step};
 
 /// Time after the budget at which runs are stopped.
 const GRACE: Duration = Duration::from_secs(30);

@@ -9,6 +9,8 @@ use rand::RngExt;
 use rand::seq::IndexedMutRandom;
 use rand_chacha::ChaCha8Rng;
 use report::recorded_run::RecordedRun;
+use runner::failure::Failure;
+use runner::scenario::BegunStep;
 use sealed::events::Observed;
 use serde::{Deserialize, Serialize};
 
@@ -25,9 +27,7 @@ use super::steering::{Seen, Steering};
 use super::storms::Storms;
 use super::strategy::Started;
 use super::switches::{Kind, Pairs, Switch};
-use crate::failure::Failure;
 use crate::outcome::GeneratedCase;
-use crate::scenario::BegunStep;
 
 /// The beginning of the behaviours that are assertions.
 pub(super) const REACHED: &str = "assertion ";

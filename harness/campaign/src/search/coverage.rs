@@ -8,12 +8,12 @@ use nemesis::sequence::NEVER_DUE;
 use platform::NodeId;
 use report::results::{RoleSample, elections};
 use report::words;
+use runner::run::combined;
 use serde::{Deserialize, Serialize};
 
 use super::chain::faults::OUTAGES;
 use super::sites::Window;
 use crate::executor::maps::join_maps;
-use crate::run::combined;
 
 /// Number of runs after which a fault whose effect was never confirmed is not tried again.
 const SKIPS_MAX: u32 = 3;

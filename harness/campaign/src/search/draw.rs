@@ -8,6 +8,8 @@ use platform::disk::DiskModel;
 use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
+use runner::run::spec::{Ending, FinalReads, SpareClients};
+use runner::run::{RunSpec, World, combined};
 use systems::ReadMode;
 
 use super::chain::faults::{self, Choice};
@@ -21,8 +23,6 @@ use super::storms;
 use super::strategy::Started;
 use super::switches::{Chooser, Kind, Offer, Switch, Switches};
 use crate::outcome::GeneratedCase;
-use crate::run::spec::{Ending, FinalReads, SpareClients};
-use crate::run::{RunSpec, World, combined};
 
 /// Most switches that a run leaves out, or tries to leave out, because of known failures.
 const LEFT_OUT_MAX: usize = 24;

@@ -5,6 +5,8 @@ use std::time::Instant;
 
 use platform::output;
 use report::exit_code::Exit;
+use runner::run::World;
+use runner::run::prepare::subject::Subject;
 
 use super::hunted::Hunted;
 use super::source::Hunt;
@@ -13,8 +15,6 @@ use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::{CampaignFolders, INDEX};
 use crate::executor::jobs::JobLimits;
 use crate::executor::machine::Machine;
-use crate::run::World;
-use crate::run::prepare::subject::Subject;
 use crate::scheduling::{Driver, RunSource, ScenarioTarget};
 
 /// The surroundings of a search.
@@ -118,8 +118,7 @@ fn run_phases(
     }
     let stays_unfinished =
         hunt.shard.is_none() && is_idle && runs_before > 0 && (needs_runs || was_unfinished);
-    hunt.state.is_unfinished =
-        runs.is_stopped() || hunt.has_given_up() || stays_unfinished;
+    hunt.state.is_unfinished = runs.is_stopped() || hunt.has_given_up() || stays_unfinished;
     // A search that ended early may use the rest of the part of its budget that is for findings.
     let spare = hunt.left_for_findings().min(budget.grace);
     driver.explain(hunt, budget.explaining, spare)

@@ -4,6 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
+use runner::failure::Failure;
+use runner::run::prepare::fit::without_operations;
+use runner::run::{RunSpec, combined};
 use workloads::history::effect::Effects;
 use workloads::history::{Event, EventKind};
 use workloads::workload::{Interface, Workload};
@@ -11,9 +14,6 @@ use workloads::workload::{Interface, Workload};
 use super::space::Space;
 use super::steering::Steering;
 use super::switches::{Chooser, Kind, Offer, Switch, Switches};
-use crate::failure::Failure;
-use crate::run::prepare::fit::without_operations;
-use crate::run::{RunSpec, combined};
 
 /// The feature whose workloads show every write that is lost or repeated.
 const COLLECTIONS: &str = "collections";

@@ -10,12 +10,12 @@ use report::operations::pair;
 use report::recorded_run::RecordedRun;
 use report::results::RoleSample;
 use report::words;
+use runner::run::watchers::role_watch;
+use runner::run::{RunSpec, World};
 use serde::{Deserialize, Serialize};
 use workloads::history::{Event, EventKind};
 
 use crate::executor::pool::ChildRun;
-use crate::run::watchers::role_watch;
-use crate::run::{RunSpec, World};
 
 /// Only the latest samples count, because the machine and the programs may change.
 const SAMPLES_MAX: usize = 15;

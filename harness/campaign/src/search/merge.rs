@@ -5,6 +5,8 @@
 
 use std::path::Path;
 
+use runner::run::records::own_files;
+
 use super::archive::{compare, plans};
 use super::state::State;
 use super::{page, summary};
@@ -14,7 +16,6 @@ use crate::executor::file_tree::copy_file;
 use crate::executor::folder::CampaignFolders;
 use crate::executor::shards::{Merged, MergedCampaign, Part};
 use crate::render::finding_page::FindingPages;
-use crate::run::records::own_files;
 
 /// Writes the state and the pages of `night`, with the runs of its findings.
 pub fn merge(

@@ -44,7 +44,7 @@ pub(super) fn render(state: &State, evaluation: &Evaluation, has_ended: bool) ->
             (table("coverage", &["fault", "never with the workload", "never during"], gaps.iter().map(gap)))
         }
     };
-    page(&title, body, &format!("Breakwater {}", crate::host::version()))
+    page(&title, body, &format!("Breakwater {}", runner::host::version()))
 }
 
 fn functions(coverage: &FunctionCoverage) -> Markup {

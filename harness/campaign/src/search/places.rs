@@ -5,8 +5,9 @@
 
 use std::time::Duration;
 
+use runner::run::World;
+
 use super::measured::Measured;
-use crate::run::World;
 
 /// Most real runs on one core, because each also takes memory.
 const REAL_RUNS_PER_CORE: usize = 4;

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use runner::run::prepare::subject::Subject;
+use runner::run::{RunSpec, World};
 use serde::{Deserialize, Serialize};
 
 use super::places::Places;
 use super::space::Space;
 use super::trial::INTERVAL_MIN;
 use crate::outcome::GeneratedCase;
-use crate::run::prepare::subject::Subject;
-use crate::run::{RunSpec, World};
 
 /// Shorter runs have no time for the longest interval between faults that is drawn.
 const SHORT_RUN: Duration = Duration::from_secs(14);

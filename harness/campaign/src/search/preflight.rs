@@ -11,29 +11,27 @@ use nix::sys::signal::Signal;
 use platform::output;
 use record::program;
 use report::exit_code::Exit;
+use runner::failure::{CRASH, Evidence, FaultEffects, RECOVERY, SPIN};
+use runner::run::nodes::cluster::{REPORT_INTERVAL, WAITING};
+use runner::run::prepare::fit::refusal;
+use runner::run::sealed_world::repetition;
+use runner::run::spec::SpareClients;
+use runner::run::spec::random_seed;
+use runner::run::{RunSpec, World};
+use runner::usage::BadUsage;
 
 use super::chain::RESTARTS;
 use super::measured::Measured;
 use super::plan::Plan;
 use super::trial::INTERVAL_MIN;
-
+use crate::evaluation::Untested;
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::RUNS;
 use crate::executor::jobs::Job;
 use crate::executor::machine::Machine;
 use crate::executor::pool::{ChildRun, Pool, Request};
-
-use crate::evaluation::Untested;
-use crate::failure::{CRASH, Evidence, FaultEffects, RECOVERY, SPIN};
 use crate::outcome::{GeneratedCase, RunOutcome, RunPurpose};
-use crate::run::nodes::cluster::{REPORT_INTERVAL, WAITING};
-use crate::run::prepare::fit::refusal;
-use crate::run::random_seed;
-use crate::run::sealed_world::repetition;
-use crate::run::spec::SpareClients;
-use crate::run::{RunSpec, World};
 use crate::scheduling::{FinishedRun, RunPlan, dismiss, note_start, read_outcome};
-use crate::usage::BadUsage;
 
 const TIME_LIMIT: Duration = Duration::from_secs(2);
 /// Operations per second, unless the description has rates.

@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use platform::output;
+use runner::failure::Signature;
 
 use super::source::{Hunt, Simulated};
-use crate::failure::Signature;
 
 /// The work of the thread that searches the store's replicas.
 pub struct Exploration<'a> {

@@ -12,6 +12,9 @@ use report::exit_code::Exit;
 use report::recorded_run::RecordedRun;
 use report::trace::{Row, Trace};
 use report::{files, node_log};
+use runner::failure::START;
+use runner::run::records::own_files;
+use runner::run::{World, detection, sealed_world};
 
 use super::behaviour::behaviour;
 use super::corpus::{REACHED, with_setup_of};
@@ -25,11 +28,8 @@ use crate::acceptance::Accepted;
 use crate::evaluation::{Campaign, Evaluation, RunStatus};
 use crate::executor::jobs::{EndedJob, Job, ends_by};
 use crate::executor::shards::ShardRun;
-use crate::failure::START;
 use crate::grouping::group_failures;
 use crate::outcome::RunOutcome;
-use crate::run::records::own_files;
-use crate::run::{World, detection, sealed_world};
 use crate::scheduling::{Deadlines, FollowUps, PlannedRun, RunFeedback, RunSource};
 
 /// The search gives up after this many runs in a row in which the harness failed.
@@ -188,7 +188,7 @@ impl<'a> Hunt<'a> {
             budget,
             simulated: Arc::default(),
             began,
-            cpu_before: crate::host::cpu_time(),
+            cpu_before: runner::host::cpu_time(),
             retries: VecDeque::new(),
             on_findings: Duration::ZERO,
             cpu_on_findings: Duration::ZERO,
@@ -233,7 +233,7 @@ impl<'a> Hunt<'a> {
 
     /// CPU time of the search and of its runs that have ended.
     fn cpu(&self) -> Duration {
-        crate::host::cpu_time().saturating_sub(self.cpu_before)
+        runner::host::cpu_time().saturating_sub(self.cpu_before)
     }
 
     /// A run about a finding, or else a new run in this world.

@@ -8,18 +8,18 @@ use std::time::Duration;
 
 use nemesis::fault::{FAULTS, FaultKind, parse_faults};
 use report::figures::Limit;
+use runner::failure::FaultsAndSettings;
+use runner::run::prepare::fit::{missing_fault, omitted_faults, without_operations};
+use runner::run::prepare::subject::Subject;
+use runner::run::{RunSpec, World, combined};
+use runner::usage::{BadUsage, duration, unknown};
 use systems::{Adapter, OwnFault, Settings};
 
 use super::scope::Scope;
 use super::trial::INTERVAL_MIN;
 use crate::acceptance::LeftOut;
 use crate::explain::isolate::ExperimentSpace;
-use crate::failure::FaultsAndSettings;
 use crate::outcome::GeneratedCase;
-use crate::run::prepare::fit::{missing_fault, omitted_faults, without_operations};
-use crate::run::prepare::subject::Subject;
-use crate::run::{RunSpec, World, combined};
-use crate::usage::{BadUsage, duration, unknown};
 
 /// Number of nodes of a built-in system whose description names none.
 const RUN_NODES: u16 = 5;
@@ -248,7 +248,7 @@ impl Space {
             .map(|(name, value)| format!("{name}={value}"));
         let had = FaultsAndSettings {
             settings: settings
-                .chain(crate::run::detection::evidence::unusual_options(spec))
+                .chain(runner::run::detection::evidence::unusual_options(spec))
                 .collect(),
             ..FaultsAndSettings::default()
         };

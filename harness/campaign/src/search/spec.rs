@@ -4,6 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use runner::run::World;
+use runner::run::spec::DEFAULT_SYSTEM;
+use runner::usage::{duration, with_defaults};
 use serde::{Deserialize, Serialize};
 
 use super::plan::Technique;
@@ -11,9 +14,6 @@ use super::scope::Scope;
 use crate::acceptance::AcceptedFile;
 use crate::evaluation::Waivers;
 use crate::executor::shards::ShardArgs;
-use crate::run::World;
-use crate::run::prepare::subject::DEFAULT_SYSTEM;
-use crate::usage::{duration, with_defaults};
 
 /// The specification of a search: the options of `hunt`.
 #[derive(Debug, Clone, Args, Serialize, Deserialize)]

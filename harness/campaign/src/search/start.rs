@@ -5,6 +5,13 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use platform::output;
+use runner::run::command_line;
+use runner::run::prepare::fit::note_omitted_faults;
+use runner::run::prepare::subject::Subject;
+use runner::run::records::run_folder::link_latest;
+use runner::run::spec::random_seed;
+use runner::run::{RunSpec, World};
+use runner::usage::{BadUsage, check_bug};
 use systems::seed::stream;
 
 use super::archive::{StoredSearch, searches};
@@ -24,13 +31,7 @@ use crate::executor::machine::Machine;
 use crate::executor::pool::cores;
 use crate::executor::shards::{ShardRecord, ShardRun};
 use crate::outcome::Observations;
-use crate::run::prepare::fit::note_omitted_faults;
-use crate::run::prepare::subject::Subject;
-use crate::run::process::command_line;
-use crate::run::records::run_folder::link_latest;
-use crate::run::{RunSpec, World, random_seed};
 use crate::scheduling::{ControlGroup, DECIDING_MIN, Driver, EXPLAINING_MIN, GRACE};
-use crate::usage::{BadUsage, check_bug};
 
 /// The folder and the state with which a command searches.
 struct Open {
@@ -229,7 +230,7 @@ fn leave_out_triggers(
             let mut settings = entry.settings.clone();
             settings.retain(|setting| {
                 entry.is_documented
-                    && !constant.contains_key(crate::failure::FaultsAndSettings::name_of(setting))
+                    && !constant.contains_key(runner::failure::FaultsAndSettings::name_of(setting))
             });
             let is_conditional =
                 entry.leaves_out_only_faults() && (nodes_min > 1 || !settings.is_empty());

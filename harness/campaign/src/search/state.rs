@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use nemesis::fault::fault_kind;
 use report::exit_code::Exit;
 use report::{files, words};
+use runner::run::records::own_files::claim;
+use runner::usage::BadUsage;
 use serde::{Deserialize, Serialize};
 
 use super::corpus::Corpus;
@@ -13,8 +15,6 @@ use super::scope::Scope;
 use crate::evaluation::released::{CampaignJson, FindingJson};
 use crate::evaluation::{Campaign, CampaignFacts, Evaluation, RunCounts};
 use crate::executor::shards::Merged;
-use crate::run::records::own_files::claim;
-use crate::usage::BadUsage;
 
 pub(super) const FILE: &str = "hunt.json";
 pub(super) const FINDINGS: &str = "findings.json";

@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 use platform::output;
 use report::live::{CLEAR, rewritten};
 use report::words::{count, counted, duration};
+use runner::run::process::relative_paths;
 
 use super::state::State;
 use crate::evaluation::Evaluation;
-use crate::run::process::relative_paths;
 
 /// Interval of the lines if stderr is not a terminal.
 const PLAIN_INTERVAL: Duration = Duration::from_secs(30);

@@ -14,11 +14,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use nemesis::FaultClass;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
+use runner::failure::{RECOVERY, Signature};
 use serde::{Deserialize, Serialize};
 
 use super::switches::{Kind, Switch, Switches};
 use crate::executor::maps::join_maps;
-use crate::failure::{RECOVERY, Signature};
 
 /// Most failures that are remembered. A system may crash with other words each time.
 const FAILURES_MAX: usize = 200;

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use runner::run::RunSpec;
+use runner::run::watchers::role_watch;
+
 use super::measured::Measured;
 use super::space::Space;
-use crate::run::RunSpec;
-use crate::run::watchers::role_watch;
 
 /// Storms come first for so much CPU time, because they find the common mistakes soonest. Then they
 /// get one of so many parts of it.

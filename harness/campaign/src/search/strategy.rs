@@ -7,6 +7,8 @@ use std::time::{Duration, Instant};
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use runner::run::World;
+use runner::run::spec::observation::Observation;
 
 use super::chain::Chain;
 use super::chain::faults::Choice;
@@ -19,8 +21,6 @@ use crate::evaluation::released::FindingJson;
 use crate::executor::jobs::{Job, OVERHEAD};
 use crate::executor::seeds::SEED_LIMIT;
 use crate::outcome::{GeneratedCase, RunPurpose};
-use crate::run::World;
-use crate::run::sealed_world::Observation;
 use crate::scheduling::{DueRepetition, PlannedRun, RequiredFaults, RunPlan};
 
 /// The functions of the first sealed runs are watched, and then those of one in so many. That costs

@@ -4,12 +4,12 @@ use std::path::Path;
 
 use quick_junit::Report;
 use report::{files, words};
+use runner::run::records::own_files::claim;
 
 use super::state::{State, verdict_words};
 use super::{page, untried};
 use crate::evaluation::{Evaluation, Note};
 use crate::executor::folder::{INDEX, JUNIT};
-use crate::run::records::own_files::claim;
 
 /// Writes `hunt.json` and `index.html`, so that an interrupted search loses only its last runs.
 pub(super) fn save(state: &State, folder: &Path, has_ended: bool) -> anyhow::Result<Evaluation> {

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use nemesis::fault::fault_kind;
+use runner::run::prepare::resolved::ending;
+use runner::run::spec::FinalReads;
+use runner::run::{RunSpec, combined, read_only};
+use runner::scenario::Step;
 
 use super::space::Space;
 use crate::outcome::GeneratedCase;
-use crate::run::prepare::resolved::ending;
-use crate::run::spec::FinalReads;
-use crate::run::{RunSpec, combined, read_only};
-use crate::scenario::Step;
 
 /// The options that are drawn for every system. Those of a description take precedence.
 const ALWAYS_DRAWN: [&str; 4] = ["keys", "rate", "time-limit", "world"];

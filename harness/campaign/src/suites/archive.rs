@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use report::exit_code::Exit;
+use runner::run::records::own_files;
 
 use super::files::records;
 use super::record::{NightRecord, Record};
@@ -16,7 +17,6 @@ use crate::executor::exported::copy_pages;
 use crate::executor::file_tree::{copy_file, create_folder, is_below};
 use crate::executor::folder::{CampaignFolder, CampaignFolders, FolderLock, RUNS};
 use crate::executor::run_record::RunRecord;
-use crate::run::records::own_files;
 
 /// Removes the oldest nights, and the valid runs of all but the newest ones. Folders that the user
 /// has named stay as they are.

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use runner::run::RunSpec;
+use runner::run::spec::waivers::parse_waiver;
+use runner::scenario::{LIMIT, Scenario, table_arguments};
+use runner::usage::BadUsage;
 use serde::Deserialize;
 use toml::Value;
 
 use super::record::CaseRecord;
-use crate::run::RunSpec;
-use crate::run::prepare::checklist::parse_waiver;
-use crate::scenario::{LIMIT, Scenario, table_arguments};
-use crate::usage::BadUsage;
 
 /// A suite file that is part of the program.
 pub struct BuiltInSuite {
@@ -293,7 +293,8 @@ mod tests {
     fn every_case_of_the_built_in_suites_is_a_run_that_can_be_made() {
         for BuiltInSuite { name, .. } in BUILT_IN {
             for case in load(name).unwrap().cases {
-                if let Err(error) = crate::run::prepare::resolved::ResolvedRun::resolve(case.spec) {
+                if let Err(error) = runner::run::prepare::resolved::ResolvedRun::resolve(case.spec)
+                {
                     panic!("{}: {}", case.record.id, error.0);
                 }
             }

@@ -5,17 +5,16 @@ use std::path::Path;
 use platform::output;
 use report::exit_code::Exit;
 use report::files;
+use runner::run::records::own_files::{claim, move_aside};
 
 use super::record::{FORMAT, NightRecord, Record};
 use super::regressions::{Changes, RegressionArgs};
 use super::trends::{self, Named};
 use super::{index, junit, last_good, released, sample_report};
 use crate::comparison::case_figures::CaseFigures;
+use crate::evaluation::Evaluation;
 use crate::executor::folder::{CampaignFolder, CampaignFolders, INDEX, JUNIT};
 use crate::executor::run_record::RunRecord;
-
-use crate::evaluation::Evaluation;
-use crate::run::records::own_files::{claim, move_aside};
 
 pub(super) const RECORD: &str = "record.json";
 

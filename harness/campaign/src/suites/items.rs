@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use report::exit_code::Exit;
+use runner::failure::Signature;
 
 use super::record::Record;
 use crate::evaluation::{Evaluation, Item, ItemKind};
 use crate::executor::run_record::RunRecord;
-use crate::failure::Signature;
 
 /// The failing items of an evaluation. A `usize` is a position in [`FailingItems::all`].
 pub(super) struct FailingItems<'a> {

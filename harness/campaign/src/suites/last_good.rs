@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 
 use record::output;
 use report::exit_code::Exit;
+use runner::run::RunSpec;
+use runner::usage::BadUsage;
 use serde::{Deserialize, Serialize};
 
 use super::definition::Case;
@@ -21,9 +23,7 @@ use crate::executor::node_data;
 use crate::executor::pool::{ChildRun, Pool, Request};
 use crate::outcome::RunPurpose;
 use crate::render::portable_command;
-use crate::run::RunSpec;
 use crate::scheduling::{RunPlan, note_start};
-use crate::usage::BadUsage;
 
 const NEW_BASELINE: &str = "if the last good version is the one that fails, run the suite once \
                             with --new-baseline (the input `new-baseline` of the nightly workflow)";

@@ -8,13 +8,12 @@ use super::coverage::sum;
 use super::files::records;
 use super::record::{FORMAT, Record};
 use super::regressions::RegressionArgs;
-use crate::evaluation::CampaignFacts;
-use crate::render::finding_page::FindingPages;
-
 use crate::acceptance::Accepted;
 use crate::acceptance::EntryReport;
+use crate::evaluation::CampaignFacts;
 use crate::executor::folder::{CampaignFolder, CampaignFolders, now};
 use crate::executor::shards::{Merged, MergedCampaign, Part};
+use crate::render::finding_page::FindingPages;
 
 /// Writes the record and the pages of `night`. It gets the files of all runs that were not valid, and of
 /// one valid run of each case.

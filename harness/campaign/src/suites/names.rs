@@ -8,13 +8,13 @@ use std::sync::Arc;
 use check::promise;
 use nemesis::fault::{fault_kind, parse_faults, split_faults};
 use nemesis::spec::FaultSpec;
+use runner::run::RunSpec;
+use runner::run::prepare::subject::Subject;
+use runner::usage::{BadUsage, check_bug, unknown};
 use systems::{Adapter, MISSING_SYSTEMS, SYSTEMS, Settings};
 use workloads::registry::WORKLOADS;
 
 use super::definition::Suite;
-use crate::run::RunSpec;
-use crate::run::prepare::subject::Subject;
-use crate::usage::{BadUsage, check_bug, unknown};
 
 /// Checks the names in all cases. `target` is the system of `--adapter`.
 pub(super) fn check(suite: &Suite, target: Option<&Subject>, out: &Path) -> Result<(), BadUsage> {
@@ -60,7 +60,7 @@ fn check_common(spec: &RunSpec) -> Result<(), BadUsage> {
 /// The names that one of these descriptions must know, if they are not built in.
 fn check_described(spec: &RunSpec, descriptions: &[&Adapter]) -> Result<(), BadUsage> {
     let Some(last) = descriptions.last() else { return Ok(()) };
-    for part in crate::run::combined::parts(&spec.workload) {
+    for part in runner::run::combined::parts(&spec.workload) {
         let offered = descriptions.iter().flat_map(|description| description.offered_workloads());
         let mut workloads = offered.chain(workloads::registry::workload(part));
         let Some(workload) = workloads.find(|workload| workload.name == part) else {

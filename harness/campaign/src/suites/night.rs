@@ -8,6 +8,9 @@ use clap::Args;
 use platform::output;
 use report::exit_code::Tally;
 use report::words;
+use runner::run::prepare::subject::Subject;
+use runner::run::spec::random_seed;
+use runner::usage::{BadUsage, check_bug, duration};
 
 use super::definition::{self, Case, Suite};
 use super::files::records;
@@ -26,10 +29,7 @@ use crate::executor::jobs::JobLimits;
 use crate::executor::machine::Machine;
 use crate::executor::pool::cores;
 use crate::executor::shards::{ShardArgs, ShardRecord, ShardRun};
-use crate::run::prepare::subject::Subject;
-use crate::run::random_seed;
 use crate::scheduling::{Driver, EXPLAINING_MIN, ScenarioTarget};
-use crate::usage::{BadUsage, check_bug, duration};
 
 /// Up to this number of cores, each gets a run. Larger machines are limited by their disk.
 const SMALL_MACHINE: usize = 8;
@@ -336,7 +336,7 @@ fn open(
         suite: suite.name.clone(),
         about: suite.about.clone(),
         started: now(),
-        version: crate::host::version(),
+        version: runner::host::version(),
         commit: current_commit(),
         seed: spec.seed.unwrap_or_else(random_seed),
         cases,

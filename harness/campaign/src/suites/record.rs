@@ -6,6 +6,7 @@ use std::path::Path;
 use report::coverage::CoverageCell;
 use report::exit_code::Exit;
 use report::words;
+use runner::failure::{Evidence, Signature};
 use serde::{Deserialize, Serialize};
 
 use super::last_good::{self, CaseTurns};
@@ -16,7 +17,6 @@ use crate::comparison::series::{Kind, SAMPLES_MIN};
 use crate::evaluation::{Campaign, CampaignFacts, Evaluation, ItemKind, Note};
 use crate::executor::run_record::RunRecord;
 use crate::executor::shards::Merged;
-use crate::failure::{Evidence, Signature};
 use crate::grouping::Occurrence;
 use crate::render::markdown::JobSummary;
 

@@ -3,6 +3,9 @@
 use std::path::Path;
 
 use report::exit_code::Exit;
+use runner::failure::{
+    Evidence, HARNESS, InconclusiveCheck, InconclusiveKind, RECOVERY, Signature, USAGE,
+};
 use serde::Deserialize;
 
 use super::record::Record;
@@ -10,9 +13,6 @@ use crate::acceptance::{EntryReport, Label};
 use crate::evaluation::Campaign;
 use crate::evaluation::released::CampaignJson;
 use crate::executor::run_record::RunRecord;
-use crate::failure::{
-    Evidence, HARNESS, InconclusiveCheck, InconclusiveKind, RECOVERY, Signature, USAGE,
-};
 use crate::outcome::{RunFailure, RunId, RunOutcome, RunPurpose};
 use crate::scheduling::read_failures;
 

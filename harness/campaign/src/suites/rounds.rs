@@ -100,7 +100,7 @@ mod tests {
     #[test]
     fn every_fault_of_a_built_in_suite_acts_alone_once() {
         use crate::executor::seeds::acts_alone;
-        use crate::run::prepare::resolved::ResolvedRun;
+        use runner::run::prepare::resolved::ResolvedRun;
 
         let is_conclusive = |job: &Job, seed| {
             let run = ResolvedRun::resolve(job.spec.clone().seed(seed)).unwrap();

@@ -2,10 +2,10 @@
 
 use report::exit_code::Exit;
 use report::files;
+use runner::run::records::own_files::claim;
 
 use super::record::Record;
 use crate::executor::folder::CampaignFolder;
-use crate::run::records::own_files::claim;
 
 /// Its path in the folder of a night.
 pub(super) const FILE: &str = "sample/report.html";

@@ -1,12 +1,13 @@
 //! Fits the cases of a suite to the system of `--adapter`.
 
+use runner::run::prepare::fit::{needs_kept_data, refusal};
+use runner::run::prepare::resolved::ResolvedRun;
+use runner::run::prepare::subject::Subject;
+use runner::run::prepare::warnings::{options_without_effect, warning};
+use runner::usage::BadUsage;
+
 use super::definition::{Case, Suite};
 use super::record::Skipped;
-use crate::run::prepare::fit::{needs_kept_data, refusal};
-use crate::run::prepare::resolved::ResolvedRun;
-use crate::run::prepare::subject::Subject;
-use crate::run::prepare::warnings::{options_without_effect, warning};
-use crate::usage::BadUsage;
 
 /// Gives all cases this system, and takes out those that it cannot have.
 ///

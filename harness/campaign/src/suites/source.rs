@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use runner::run::combined;
+
 use super::definition::Case;
 use super::record::{NightRecord, Record};
 use super::rounds::Rounds;
@@ -15,7 +17,6 @@ use crate::executor::shards::ShardRun;
 use crate::grouping::Occurrence;
 use crate::outcome::{RunOutcome, RunPurpose};
 use crate::render::portable_command;
-use crate::run::combined;
 use crate::scheduling::{FollowUps, PlannedRun, RunFeedback, RunSource};
 
 /// Up to this number of runs, a suite writes its record and its pages after every run.

@@ -3,12 +3,12 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use runner::usage::BadUsage;
 use systems::seed::stream;
 
 use super::definition::Case;
 use crate::executor::jobs::expected;
 use crate::executor::shards::Shard;
-use crate::usage::BadUsage;
 
 pub(super) fn planned(case: &Case) -> Duration {
     expected(&case.spec) * case.record.seeds

@@ -6,6 +6,11 @@ use std::path::{Path, PathBuf};
 
 use nemesis::fault::{FaultKind, fault_kind, is_all, parse_faults};
 use platform::{FabricChoice, PlatformChoice};
+use runner::run::RunSpec;
+use runner::run::prepare::fit::{missing_fault, omitted_faults};
+use runner::run::prepare::subject::Subject;
+use runner::scenario::Scenario;
+use runner::usage::BadUsage;
 
 use super::definition::Case;
 use super::record::Skipped;
@@ -14,12 +19,7 @@ use crate::evaluation::Untested;
 use crate::executor::machine::Machine;
 use crate::explain::isolate::ExperimentSpace;
 use crate::render::portable_command;
-use crate::run::RunSpec;
-use crate::run::prepare::fit::{missing_fault, omitted_faults};
-use crate::run::prepare::subject::Subject;
-use crate::scenario::Scenario;
 use crate::scheduling::ControlGroup;
-use crate::usage::BadUsage;
 
 /// By the options `system` and `adapter`.
 pub(super) struct Systems(BTreeMap<(String, Option<PathBuf>), Subject>);
@@ -143,7 +143,7 @@ impl Systems {
 fn faults(spec: &RunSpec) -> Vec<&'static FaultKind> {
     let scenario = spec.scenario.as_deref().and_then(|path| Scenario::read(path).ok());
     let drawn = parse_faults(&spec.faults).ok().filter(|_| spec.scenario.is_none());
-    let ending = crate::run::prepare::resolved::ending(spec).ok().flatten();
+    let ending = runner::run::prepare::resolved::ending(spec).ok().flatten();
     let steps = scenario.iter().flat_map(|it| &it.steps).chain(&spec.steps).chain(&ending);
     drawn.into_iter().flatten().chain(steps.flat_map(|step| fault_kind(&step.fault))).collect()
 }

@@ -7,6 +7,8 @@ use std::time::{Duration, Instant};
 use ::report::files::{self, WriteError};
 use ::report::latency::LatencyPercentiles;
 use platform::{NodeId, cpu, output};
+use runner::run::process::stop::Stop;
+use runner::run::records::run_folder::{RunFolder, RunFolderError};
 
 use super::disk::{DiskProbe, FileSystem};
 use super::load::{Data, LoadPlan, Window};
@@ -14,8 +16,6 @@ use super::options::{BenchArgs, Operation};
 use super::report::{self, FORMAT, Measurement, Report, ServerUsage, SystemInfo, rounded};
 use super::subject::{Kind, Row, Subject, SubjectError};
 use super::table;
-use runner::run::process::stop::Stop;
-use runner::run::records::run_folder::{RunFolder, RunFolderError};
 
 /// Name of the folder in the results directory, in place of a run's workload and faults.
 const GROUP: &str = "bench";
@@ -102,7 +102,7 @@ pub(crate) async fn measure(args: BenchArgs) -> Result<::report::exit_code::Tall
         .collect::<Result<Vec<_>, _>>()?;
     let rows = Row::all(&subjects);
     say_what_comes(&args, &rows, file_system.as_ref(), &nodes);
-    let host = crate::host::facts(&nodes);
+    let host = runner::host::facts(&nodes);
     let systems: Vec<SystemInfo> = rows
         .iter()
         .map(|row| SystemInfo {
@@ -148,9 +148,9 @@ pub(crate) async fn measure(args: BenchArgs) -> Result<::report::exit_code::Tall
         format: FORMAT,
         bench: store.name().to_owned(),
         started: started.strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
-        version: crate::host::version(),
-        optimised: crate::host::is_optimised(),
-        command: runner::run::process::command_line::command(args.seed),
+        version: runner::host::version(),
+        optimised: runner::host::is_optimised(),
+        command: runner::run::command_line::command(args.seed),
         options: args.clone(),
         host,
         file_system,

@@ -15,12 +15,12 @@ use rand::SeedableRng;
 use rand::rand_core::Rng;
 use rand_chacha::ChaCha8Rng;
 use report::latency::LatencyHistogram;
+use systems::seed::stream;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::LocalSet;
 
 use super::client::{CONNECT_TIMEOUT, LoadClient, LoadError};
 use super::options::Operation;
-use systems::seed::stream;
 
 /// Pause of a client after an error, so that failing operations do not become the load.
 const ERROR_PAUSE: Duration = Duration::from_millis(10);

@@ -39,6 +39,10 @@ mod report;
 mod subject;
 mod table;
 
+use ::report::exit_code::Tally;
+use platform::output;
+use runner::run::start::{log_to_stderr, runtime};
+
 pub use client::LoadError;
 pub use command::BenchError;
 pub(crate) use command::measure;
@@ -46,14 +50,9 @@ pub use load::LoadFailure;
 pub use options::{BenchArgs, Compared, Operation};
 pub use subject::SubjectError;
 
-use ::report::exit_code::Tally;
-use platform::output;
-
-use runner::run::process::start::{log_to_stderr, runtime};
-
 pub fn run(args: BenchArgs) -> anyhow::Result<Tally> {
     args.check()?;
-    if !crate::host::is_optimised() {
+    if !runner::host::is_optimised() {
         output::note(
             "warning: this build is not optimised, so the metrics understate its speed\n\
              hint: cargo run --release -p harness -- bench",

@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use platform::loopback::NODES_MAX;
+use runner::usage::{BadUsage, duration};
 use serde::Serialize;
 use systems::FsyncMode;
-
-use crate::usage::{BadUsage, duration};
 
 /// Shortest measurement. The kernel counts CPU time in hundredths of a second, too coarse for
 /// shorter ones.

@@ -9,14 +9,14 @@ use platform::cpu::{self, ProcessUsage};
 use platform::loopback::Direct;
 use platform::{NodeId, PlatformError, ProcessState};
 use proto::client::Travel;
+use runner::run::nodes::cluster::{Cluster, ClusterError};
+use runner::usage::{BadUsage, unknown};
 use systems::etcd::{self, EtcdNodes};
 use systems::{Nodes, NotInstalled, OtherServer, ReadMode, Settings, StorageMode, SystemOptions};
 
 use super::client::{EtcdClient, PipelinedClient, UnaryClient};
 use super::load::{self, Data, Load, LoadFailure, LoadPlan};
 use super::options::{BenchArgs, Compared};
-use runner::run::nodes::cluster::{Cluster, ClusterError};
-use crate::usage::{BadUsage, unknown};
 
 /// Time limit for electing a leader.
 const LEADER_LIMIT: Duration = Duration::from_secs(10);
@@ -114,7 +114,7 @@ impl Kind {
             (Kind::Server, Some(program)) => {
                 OtherServer::version(program).map_err(SubjectError::NoServer)
             }
-            (Kind::Store | Kind::Server, _) => Ok(crate::host::version()),
+            (Kind::Store | Kind::Server, _) => Ok(runner::host::version()),
             (Kind::Etcd, _) => Ok(etcd::version()?),
         }
     }

@@ -9,10 +9,9 @@ use std::sync::Arc;
 use platform::output;
 use report::terminal::Colour;
 use report::words;
-use workloads::checker::Verdict;
-
 use runner::run::nodes::cluster::Cluster;
 use runner::run::process::stop::Stop;
+use workloads::checker::Verdict;
 
 /// Most lines that are shown of a log, or of the output of programs.
 pub(super) const TAIL_LINES: usize = 10;

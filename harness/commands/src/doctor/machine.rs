@@ -1,13 +1,13 @@
 //! The lines of `doctor` about the machine.
 
+use campaign::evaluation::Untested;
+use campaign::executor::machine::{Machine, MissingCapability};
 use nemesis::fault::FAULTS;
+use runner::run::prepare::fit::missing_fault;
+use runner::run::{RunSpec, World};
 use systems::Adapter;
 
 use super::checklist::Checklist;
-use crate::evaluation::Untested;
-use crate::executor::machine::{Machine, MissingCapability};
-use runner::run::prepare::fit::missing_fault;
-use runner::run::{RunSpec, World};
 
 /// The table of `doctor` without a system.
 pub(super) fn table() -> anyhow::Result<String> {

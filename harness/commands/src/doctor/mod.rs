@@ -22,25 +22,27 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context;
+use campaign::executor::controls;
 use clap::{ArgGroup, Args};
 use platform::{PlatformChoice, output};
 use report::checklist::{self as checks, AGREEMENT, CLUSTER, TERMS};
 use report::exit_code::{Exit, Tally};
 use report::words;
+use runner::run::RunSpec;
+use runner::run::phases::control::Observed;
+use runner::run::prepare::resolved::ResolvedRun;
+use runner::run::prepare::subject::Subject;
+use runner::run::process::ChosenPlatform;
+use runner::run::process::stop::Stop;
+use runner::run::records::run_folder::RunFolder;
+use runner::run::spec::DEFAULT_SYSTEM;
+use runner::run::start;
+use runner::usage::BadUsage;
 use systems::{Adapter, Settings, Unsupported};
 use workloads::checker::Verdict;
 
 use self::checklist::{Checklist, Failure, Halted};
 use self::trial::{Trial, Tried};
-use crate::executor::controls;
-use runner::run::phases::control::Observed;
-use runner::run::prepare::resolved::ResolvedRun;
-use runner::run::prepare::subject::{DEFAULT_SYSTEM, Subject};
-use runner::run::process::start;
-use runner::run::process::stop::Stop;
-use runner::run::records::run_folder::RunFolder;
-use runner::run::{ChosenPlatform, RunSpec};
-use crate::usage::BadUsage;
 
 /// Name of the folder in the results directory.
 const GROUP: &str = "doctor";
@@ -127,7 +129,7 @@ pub fn run(args: &DoctorArgs) -> anyhow::Result<Tally> {
         }
         Err(unknown_system) => return Err(unknown_system.into()),
     };
-    crate::acceptance::documented(&description)?;
+    campaign::acceptance::documented(&description)?;
     let workloads = words::counted(description.offered_workloads().len() as u64, "workload");
     checklist.pass("file", &format!("the system {} with {workloads}", description.name()));
     description.remarks().iter().for_each(|remark| checklist.note("file", remark));

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use nemesis::NodeControl;
 use platform::{NodeId, ProcessState};
+use runner::run::nodes::replicas;
 use systems::service::Exposure;
 use systems::short_command;
 use workloads::checker::{Check, Verdict};
 
 use super::checklist::{Checklist, Failure, Halted, TAIL_LINES};
 use super::trial::Trial;
-use runner::run::phases::replicas;
 
 /// Time for a node to end after SIGTERM, as in the fault `restart`.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(8);

@@ -8,13 +8,13 @@ use report::numbers::RecoveryOutcome;
 use report::operations::pair;
 use report::terminal::{self, Colour};
 use report::words;
+use runner::run::logs::node_logs;
 use workloads::checker::{Check, Verdict};
 use workloads::generator::Invocation;
 use workloads::history::{Event, EventKind};
 
 use super::checklist::{Checklist, Failure, Halted, TAIL_LINES};
 use super::trial::{Trial, Tried};
-use runner::run::logs::node_logs;
 
 const SHAPE_HINT: &str = "docs/reference/histories.md has the value of each operation. `ok` needs `value`: \
     the result, or else the argument. \"3\" is not 3";

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use nemesis::NodeControl;
 use platform::NodeId;
+use runner::run::prepare::resolved::ResolvedRun;
 use systems::{AdminAction, MemberChange, MemberRole, Members, Operator};
 use workloads::generator::GeneratorOptions;
 
 use super::checklist::{Checklist, Failure, Halted};
 use super::trial::Trial;
-use runner::run::prepare::resolved::ResolvedRun;
 
 /// Time in which a command must have had its effect. It is repeated until then.
 const EFFECT_TIMEOUT: Duration = Duration::from_secs(10);

@@ -14,6 +14,17 @@ use report::log_level::{LogLevel, log_level};
 use report::log_text::log_text;
 use report::results::{Results, RunInfo};
 use report::{log_lines, words};
+use runner::run;
+use runner::run::logs::crashes::final_lines;
+use runner::run::nodes::cluster::{
+    Cluster, ClusterControl, ClusterError, FOREGROUND_HINT, WAITING,
+};
+use runner::run::prepare::resolved::ResolvedRun;
+use runner::run::process::ChosenPlatform;
+use runner::run::process::progress::ProgressPrinter;
+use runner::run::process::stop::Stop;
+use runner::run::records::run_folder::RunFolder;
+use runner::scenario;
 use systems::service::Exposure;
 use systems::{Adapter, Client, ClientFailure, System};
 use tokio::runtime::Handle;
@@ -23,15 +34,6 @@ use workloads::history::Event;
 
 use super::checklist::{Checklist, Failure, Halted, TAIL_LINES};
 use super::operations;
-use runner::run::logs::crashes::final_lines;
-use runner::run::nodes::cluster::{Cluster, ClusterControl, ClusterError, FOREGROUND_HINT, WAITING};
-use crate::scenario;
-
-use runner::run::prepare::resolved::ResolvedRun;
-use runner::run::process::progress::ProgressPrinter;
-use runner::run::process::stop::Stop;
-use runner::run::records::run_folder::RunFolder;
-use runner::run::{self, ChosenPlatform};
 
 /// Time after which a slow start is reported.
 const SLOW_START: Duration = Duration::from_secs(10);

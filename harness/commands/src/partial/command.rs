@@ -2,25 +2,25 @@
 
 use std::path::{Path, PathBuf};
 
+use campaign::executor::child_runs::ChildRuns;
+use campaign::executor::folder::{CampaignFolders, INDEX, now};
+use campaign::executor::jobs::{EndedJob, Job, execute_one};
+use campaign::executor::seeds::SEED_LIMIT;
 use clap::Args;
 use clap::builder::ArgPredicate;
 use report::exit_code::{Exit, Tally};
 use report::files;
+use runner::failure::FaultEffects;
+use runner::run::RunSpec;
+use runner::run::prepare::fit::refusal;
+use runner::run::prepare::subject::Subject;
+use runner::run::process::relative_paths;
+use runner::usage::BadUsage;
 use serde::Serialize;
 use systems::seed::stream;
 
 use super::measure::{Cell, Effect};
 use super::page;
-use crate::executor::child_runs::ChildRuns;
-use crate::executor::folder::{CampaignFolders, INDEX, now};
-use crate::executor::jobs::{EndedJob, Job, execute_one};
-use crate::executor::seeds::SEED_LIMIT;
-use crate::failure::FaultEffects;
-use runner::run::RunSpec;
-use runner::run::prepare::fit::refusal;
-use runner::run::prepare::subject::Subject;
-use runner::run::process::relative_paths;
-use crate::usage::BadUsage;
 
 /// Version of `partial.json`.
 const FORMAT: u32 = 1;
@@ -82,8 +82,8 @@ pub fn run(args: &PartialSpec) -> anyhow::Result<Tally> {
     }
     let started = now();
     let folder = CampaignFolders::new(&args.out, GROUP)?.create()?;
-    let seed = args.seed.unwrap_or_else(runner::run::random_seed);
-    let version = crate::host::version();
+    let seed = args.seed.unwrap_or_else(runner::run::spec::random_seed);
+    let version = runner::host::version();
     let mut table = Table { format: FORMAT, started, version, seed, cells: Vec::new() };
     let runs = ChildRuns::prepare()?;
     let mut tally =

@@ -1,12 +1,11 @@
 //! `index.html`: the table, with links to the runs.
 
+use campaign::render::page::{self, page, report_link};
 use maud::{Markup, html};
 use report::exit_code::Exit;
 
 use super::command::{SCENARIOS, Table};
 use super::measure::Cell;
-
-use crate::render::page::{self, page, report_link};
 
 const HEADINGS: [&str; 5] =
     ["system", "time without service", "new leaders", "lost writes", "runs"];
@@ -39,7 +38,7 @@ pub(super) fn render(table: &Table) -> String {
 }
 
 fn about(scenario: &str) -> String {
-    let text = crate::bundled::scenario(std::path::Path::new(scenario)).unwrap_or_default();
+    let text = runner::bundled::scenario(std::path::Path::new(scenario)).unwrap_or_default();
     let about = text.lines().find_map(|line| line.strip_prefix("about = "));
     about.unwrap_or_default().trim_matches('"').to_owned()
 }

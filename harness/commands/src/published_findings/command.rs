@@ -2,25 +2,25 @@
 
 use std::path::PathBuf;
 
+use campaign::executor::child_runs::ChildRuns;
+use campaign::executor::folder::{CampaignFolder, CampaignFolders, INDEX, now};
+use campaign::executor::jobs::{Job, execute_one};
+use campaign::executor::seeds::SEED_LIMIT;
 use clap::Args;
 use platform::output;
 use record::program;
 use report::exit_code::Tally;
 use report::files;
-
-use super::page;
-use super::record::{FindingsRecord, RowRecord, Status};
-use super::table::{Expected, Row, rows};
-use crate::executor::child_runs::ChildRuns;
-use crate::executor::folder::{CampaignFolder, CampaignFolders, INDEX, now};
-use crate::executor::jobs::{Job, execute_one};
-use crate::executor::seeds::SEED_LIMIT;
 use runner::run::World;
 use runner::run::prepare::fit::refusal;
 use runner::run::prepare::subject::Subject;
 use runner::run::process::relative_paths;
-use crate::usage::{BadUsage, unknown};
+use runner::usage::{BadUsage, unknown};
 use systems::seed::stream;
+
+use super::page;
+use super::record::{FindingsRecord, RowRecord, Status};
+use super::table::{Expected, Row, rows};
 
 /// Name of the folder in the results directory.
 const GROUP: &str = "findings";
@@ -80,8 +80,11 @@ pub fn run(args: &FindingsSpec) -> anyhow::Result<Tally> {
         anyhow::Ok(RowRecord { status, reason: skipped, ..row })
     });
     let rows: Vec<RowRecord> = rows.collect::<anyhow::Result<_>>()?;
-    let mut record =
-        FindingsRecord::new(started, args.seed.unwrap_or_else(runner::run::random_seed), rows);
+    let mut record = FindingsRecord::new(
+        started,
+        args.seed.unwrap_or_else(runner::run::spec::random_seed),
+        rows,
+    );
     let runs = ChildRuns::prepare()?;
 
     for position in 0..record.rows.len() {

@@ -1,5 +1,6 @@
 //! `index.html`: every finding with its explanation and its control run.
 
+use campaign::render::page::{page, report_link, sign, table};
 use maud::{Markup, html};
 use report::exit_code::Exit;
 use report::html::{verdict_class, verdict_mark};
@@ -8,8 +9,6 @@ use workloads::plural::counted;
 
 use super::record::{FindingsRecord, RowRecord, Status, Violation};
 use super::table::Expected;
-
-use crate::render::page::{page, report_link, sign, table};
 
 const HEADINGS: [&str; 7] =
     ["row", "system", "workload", "faults", "settings", "expected", "actual"];

@@ -1,13 +1,13 @@
 //! The record of a `findings` command: `findings.json` has the outcome of each row.
 
+use campaign::executor::jobs::EndedJob;
+use campaign::executor::run_record::RunRecord;
 use report::exit_code::{Exit, Tally};
+use runner::failure::FaultEffects;
 use serde::Serialize;
 use workloads::checker::{Anomaly, Check, Verdict};
 
 use super::table::{Expected, Row};
-use crate::executor::jobs::EndedJob;
-use crate::executor::run_record::RunRecord;
-use crate::failure::FaultEffects;
 
 /// Version of `findings.json`.
 const FORMAT: u32 = 1;
@@ -94,7 +94,7 @@ pub(super) struct Violation {
 impl FindingsRecord {
     /// A record before the first run.
     pub(super) fn new(started: String, seed: u64, rows: Vec<RowRecord>) -> FindingsRecord {
-        let version = crate::host::version();
+        let version = runner::host::version();
         FindingsRecord { format: FORMAT, started, finished: None, version, seed, rows }
     }
 

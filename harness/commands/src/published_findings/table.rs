@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 
 use record::program;
+use runner::run::command_line::quoted;
+use runner::run::prepare::subject::Subject;
+use runner::run::{RunSpec, World};
+use runner::scenario::table_arguments;
 use serde::{Deserialize, Serialize};
 use toml::Value;
-
-use runner::run::prepare::subject::Subject;
-use runner::run::process::command_line::quoted;
-use runner::run::{RunSpec, World};
-use crate::scenario::table_arguments;
 
 /// The built-in table.
 const TABLE: &str = include_str!("findings.toml");

@@ -6,12 +6,12 @@ use std::path::PathBuf;
 use clap::Args;
 use platform::output;
 use report::exit_code::Tally;
+use runner::run::process::stop::Stop;
+use runner::run::start::{log_to_stderr, runtime};
+use runner::usage::bad_usage;
 use tokio::net::TcpListener;
 
 use super::router::router;
-use runner::run::process::start::{log_to_stderr, runtime};
-use runner::run::process::stop::Stop;
-use crate::usage::bad_usage;
 
 /// Options of `serve`.
 #[derive(Debug, Args)]

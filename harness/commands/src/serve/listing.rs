@@ -4,15 +4,15 @@ use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use campaign::executor::key_figures::KeyFigures;
 use parking_lot::Mutex;
 use report::figures::Figures;
+use report::recorded_run;
 use report::results::RunInfo;
+use runner::run::records::find_runs::find_runs;
 use serde::Deserialize;
 
 use super::query::Query;
-use crate::executor::key_figures::KeyFigures;
-use runner::run::records::find_runs::find_runs;
-use report::recorded_run;
 
 /// Runs on one page.
 pub(super) const PAGE: usize = 100;

@@ -19,5 +19,5 @@ mod query;
 mod router;
 
 pub use command::ServeArgs;
+pub(crate) use command::ServeError;
 pub use command::{run, serve};
-pub(crate) use command::{ServeError};

@@ -1,5 +1,7 @@
 //! HTML pages of the server: the list of runs, folders, and errors.
 
+use campaign::render::page::encode_path;
+use campaign::render::page::sign;
 use maud::{Markup, html};
 use report::exit_code::Exit;
 use report::html::{document, verdict_class};
@@ -8,8 +10,6 @@ use workloads::plural::counted;
 
 use super::listing::{Ended, Listed, PAGE, choices};
 use super::query::Query;
-use crate::render::page::encode_path;
-use crate::render::page::sign;
 
 const OWN_STYLE: &str = include_str!("page.css");
 

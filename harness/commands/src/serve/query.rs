@@ -43,7 +43,7 @@ mod tests {
     #[test]
     fn a_path_comes_back_as_it_went() {
         let odd = "register-kill+pause/2026 \"<x>&%";
-        let written = crate::render::page::encode_path(odd);
+        let written = campaign::render::page::encode_path(odd);
         assert!(!written.contains(['"', '<', '&', ' ']));
         assert_eq!(percent_encoding::percent_decode_str(&written).decode_utf8_lossy(), odd);
     }

@@ -10,13 +10,13 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
+use campaign::comparison::{self, Group};
 use tokio::sync::Semaphore;
 
 use super::files::{self, Found, NotServed};
 use super::listing::Listing;
 use super::page;
 use super::query::Query;
-use crate::comparison::{self, Group};
 
 /// Most concurrent comparisons, because each reads whole histories.
 const COMPARISONS_MAX: usize = 1;
@@ -129,7 +129,7 @@ fn show(root: &Path, path: &str) -> Response {
         },
         // Relative links of a page need the slash.
         Ok(Found::Folder(_)) if !path.is_empty() && !path.ends_with('/') => {
-            Redirect::to(&format!("/files/{}/", crate::render::page::encode_path(path)))
+            Redirect::to(&format!("/files/{}/", campaign::render::page::encode_path(path)))
                 .into_response()
         }
         Ok(Found::Folder(names)) => match names.iter().find(|name| *name == "report.html") {

@@ -9,14 +9,13 @@ use std::fs::{self, FileType};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use report::files;
-
-use crate::executor::file_tree::{
+use campaign::executor::file_tree::{
     copy_file, create_folder, entries, files_below, is_below, remove_file, remove_folder,
     total_size,
 };
-use crate::executor::folder::INDEX;
-use crate::usage::BadUsage;
+use campaign::executor::folder::INDEX;
+use report::files;
+use runner::usage::BadUsage;
 
 const MARKER: &str = ".breakwater-site";
 /// The first line of a marker.

@@ -4,24 +4,22 @@ mod install;
 mod page;
 
 use std::cmp::Reverse;
-
 use std::path::{Path, PathBuf};
 
+use campaign::executor::disk_space::spare_bytes;
+use campaign::executor::exported::{self, ExportOptions, FileKind};
+use campaign::executor::file_tree::{create_folder, groups, is_below, no_results, remove_folder};
+use campaign::executor::folder::{CampaignFolders, FolderLock, RUNS};
+use campaign::{search, suites};
 use clap::Args;
 use platform::output;
 use record::program;
 use report::exit_code::Tally;
 use report::{files, words};
+use runner::run::records::own_files::{self, OwnFile};
+use runner::usage::{BadUsage, bytes};
 
 use self::page::Group;
-use crate::executor::file_tree::{create_folder, groups, is_below, no_results, remove_folder};
-use crate::executor::folder::{CampaignFolders, FolderLock, RUNS};
-
-use crate::executor::disk_space::spare_bytes;
-use crate::executor::exported::{self, ExportOptions, FileKind};
-use runner::run::records::own_files::{self, OwnFile};
-use crate::usage::{BadUsage, bytes};
-use crate::{search, suites};
 
 /// Options of `site`.
 #[derive(Debug, Args)]

@@ -1,13 +1,12 @@
 //! The start page of a site: every night with its failures.
 
+use campaign::executor::archive::ExportedCampaign;
+use campaign::render::page::encode_path;
+use campaign::render::page::{page, sign, table};
+use campaign::suites::trends;
 use maud::{DOCTYPE, Markup, html};
 use report::html::verdict_class;
 use report::words;
-
-use crate::executor::archive::ExportedCampaign;
-use crate::render::page::encode_path;
-use crate::render::page::{page, sign, table};
-use crate::suites::trends;
 
 /// Most failures of a night on the start page.
 const FAILURES_MAX: usize = 5;
@@ -52,7 +51,7 @@ pub(super) fn index(groups: &[Group], left_out: usize) -> String {
         }
         @for group in groups { (section(group)) }
     };
-    page("Breakwater results", body, &format!("Breakwater {}", crate::host::version()))
+    page("Breakwater results", body, &format!("Breakwater {}", runner::host::version()))
 }
 
 fn section(group: &Group) -> Markup {

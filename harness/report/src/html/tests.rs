@@ -180,7 +180,8 @@ fn load() -> LoadRecord {
 /// The page of a run that recorded its load.
 fn measured(ops: &[Op], faults: &[FaultRecord], facts: &RunFacts, load: LoadRecord) -> String {
     let (run, events) = (&fixtures::run(&[]), &fixtures::history(ops));
-    let results = &analysis::analyze(None, run, facts, events, faults, vec![fixtures::valid_check()]);
+    let results =
+        &analysis::analyze(None, run, facts, events, faults, vec![fixtures::valid_check()]);
     let measurement = Measurement::new(Recording::new(run, facts, events, faults), Some(load));
     let input = ReportInput { run, facts, results, events, faults, logs: &[], lines: &[] };
     render_with(&input, &measurement, None)

@@ -19,16 +19,20 @@ mod trigger;
 use std::ops::Range;
 
 use record::NodeId;
-pub use report::checklist::{AGREEMENT, ASSERTIONS, CLUSTER, COMMANDS, CRASH, DURABILITY, PROGRESS as SPIN, REPLICAS, TERMS};
-pub(crate) use report::checklist::{ENDS, STARVED};
 use serde::{Deserialize, Serialize};
 use systems::ClientFailure;
 use workloads::checker::{Check, CounterexampleOperation, Verdict};
 
-pub use self::evidence::{EarlyFailure, Evidence, FaultEffects, InconclusiveCheck, InconclusiveKind, RunConditions};
+pub use self::evidence::{
+    EarlyFailure, Evidence, FaultEffects, InconclusiveCheck, InconclusiveKind, RunConditions,
+};
 pub use self::faults_and_settings::FaultsAndSettings;
 pub use self::signature::{ANY, PANICKED, Signature, without_numbers};
 pub use self::trigger::Trigger;
+pub use report::checklist::{
+    AGREEMENT, ASSERTIONS, CLUSTER, COMMANDS, CRASH, DURABILITY, PROGRESS as SPIN, REPLICAS, TERMS,
+};
+pub(crate) use report::checklist::{ENDS, STARVED};
 
 /// The [`Signature::check`] of a failed recovery, and of a cluster that did not start.
 pub const RECOVERY: &str = "recovery";

@@ -1,6 +1,8 @@
 //! Judges the history of a run by the checkers of its workloads, and by the check `durability`.
 
 pub(crate) mod durability;
+pub mod exercised;
+pub mod test_commands;
 
 use check::promise::{self, Part};
 use nemesis::record::FaultRecord;
@@ -11,7 +13,6 @@ use workloads::checker::{Budget, Check, Verdict};
 use workloads::history::{Event, EventKind};
 
 use self::durability::Durability;
-use super::phases::exercised;
 use super::visibility::Visibility;
 
 /// The checks of each workload, on its own operations.

@@ -16,6 +16,7 @@
 //! `records` has the folders of runs. Nothing here knows of several runs: that is `campaign`.
 
 pub mod combined;
+pub mod command_line;
 pub mod detection;
 mod fail_fast;
 mod finished;
@@ -30,6 +31,7 @@ pub mod read_only;
 pub mod records;
 pub mod sealed_world;
 pub mod spec;
+pub mod start;
 mod visibility;
 pub mod watchers;
 
@@ -57,56 +59,26 @@ use systems::setup::processes;
 use systems::{System, SystemOptions};
 use workloads::checker::Check;
 
-use self::nodes::cluster::{Cluster, ClusterError};
-pub use self::spec::World;
-
 pub use self::finished::Finished;
 pub use self::finished::{judge_recorded, tally_of};
 use self::load::runner::RunnerError;
+use self::nodes::cluster::{Cluster, ClusterError};
 pub(crate) use self::phases::recording::Recorded;
+use self::phases::recording::RunError;
 pub use self::phases::recording::{Setting, record};
 use self::prepare::resolved::ResolvedRun;
 use self::prepare::{upgrade, warnings};
+use self::process::ChosenPlatform;
 use self::process::progress::ProgressPrinter;
 use self::process::stop::Stop;
+use self::records::SETTINGS;
 use self::records::live_run::LiveRun;
 use self::records::run_folder::{RunFolder, RunFolderError};
 use self::records::{cut_off, own_files, recorded_images, recorded_variables};
 pub use self::spec::RunSpec;
+pub use self::spec::World;
 use crate::scenario::{self, Scenario};
 
-/// The platform of a run, and the reason for the choice.
-pub struct ChosenPlatform {
-    /// The platform.
-    pub platform: Arc<dyn Platform>,
-    /// The reason, for the report.
-    pub why: String,
-    /// The namespaces that this process entered, if any.
-    pub namespaces: Option<Entered>,
-}
-
-/// The run could not be made, or its report could not be written.
-#[derive(Debug, thiserror::Error)]
-pub enum RunError {
-    /// The results folder could not be created.
-    #[error(transparent)]
-    Store(#[from] RunFolderError),
-    /// The nodes could not be started.
-    #[error(transparent)]
-    Cluster(#[from] ClusterError),
-    /// A report file could not be written.
-    #[error(transparent)]
-    Write(#[from] WriteError),
-    /// Writing the history failed, or a worker or the nemesis did.
-    #[error(transparent)]
-    Runner(#[from] RunnerError),
-    /// The thread of the nemesis or the signal handlers could not be started.
-    #[error("cannot prepare the run: {0}")]
-    Prepare(#[from] std::io::Error),
-}
-
-/// The entry of [`DESCRIPTION`] with all settings of a run, defaults included.
-pub const SETTINGS: &str = "settings";
 /// Time for removing the data of a run from a cluster that the harness does not run.
 const RELEASE_LIMIT: Duration = Duration::from_secs(60);
 
@@ -426,7 +398,7 @@ fn print_results(options: &ResolvedRun, judged: &Judged<'_>, run_folder: &RunFol
 
 /// The lines that say what to do about a run that is invalid or unknown.
 fn next_steps(options: &ResolvedRun, exit: Exit, run_folder: &RunFolder) -> String {
-    let command = process::command_line::program();
+    let command = command_line::program();
     let run = program::quoted(std::ffi::OsStr::new(&relative(run_folder.path())));
     let why = if options.spec.is_sealed() {
         format!("{command} why {run}  # find the deciding moment")
@@ -496,7 +468,7 @@ fn run_info(
         system: options.system.name.to_owned(),
         nodes: spec.nodes,
         seed: options.seed,
-        command: process::command_line::command(options.seed),
+        command: command_line::command(options.seed),
         platform: platform.to_owned(),
         platform_notes,
         setup: options.setup.as_ref().map(ToString::to_string),
@@ -506,10 +478,4 @@ fn run_info(
         host: crate::host::facts(&run_folder.path()),
         checklist: options.checklist(),
     }
-}
-
-/// A random seed that is short enough to type.
-pub fn random_seed() -> u64 {
-    use std::hash::{BuildHasher, RandomState};
-    RandomState::new().hash_one(0) % 1_000_000_000
 }

@@ -138,9 +138,7 @@ pub fn of_run(options: &serde_json::Value, seed: u64) -> Options {
 }
 
 /// Converts a table of options, as suites have them, to command-line arguments. `true` is a flag; `false` leaves the option out.
-pub fn table_arguments(
-    options: &BTreeMap<String, toml::Value>,
-) -> Result<Vec<String>, String> {
+pub fn table_arguments(options: &BTreeMap<String, toml::Value>) -> Result<Vec<String>, String> {
     let mut arguments = Vec::new();
     for (name, value) in options {
         match (value, texts(name, value)) {

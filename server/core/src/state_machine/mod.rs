@@ -37,11 +37,11 @@ mod overlay;
 mod query;
 #[cfg(feature = "rocksdb")]
 mod rocksdb;
+mod rocksdb_config;
 #[cfg(feature = "rocksdb")]
 mod rocksdb_records;
 #[cfg(feature = "rocksdb")]
 mod rocksdb_stores;
-mod rocksdb_config;
 mod scrub;
 mod sessions;
 mod shards;
@@ -58,9 +58,9 @@ pub use query::{ChangeEvent, KeyRange, LeaseChange, LeaseStatus, Query, QueryRep
 pub use rocksdb::RocksdbStateStore;
 #[cfg(feature = "rocksdb")]
 pub use rocksdb::{DamagedState, RecordRange, StateOwner};
+pub use rocksdb_config::RocksdbConfig;
 #[cfg(feature = "rocksdb")]
 pub use rocksdb_stores::RocksdbStateStores;
-pub use rocksdb_config::RocksdbConfig;
 pub use scrub::{ScrubProgress, ScrubStep, ScrubWork};
 pub use size::{Compacted, CompactionWork, StateSize};
 pub use snapshots::{SnapshotStore, SnapshotWork};

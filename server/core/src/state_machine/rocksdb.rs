@@ -47,11 +47,11 @@ use super::rocksdb_records::{
 use super::store::PageFiller;
 use super::{Changes, Lease, Page, Session, SessionHead, StateStore, StateStoreError};
 use crate::command::{LockHolder, Versioned};
-use crate::state_machine::RocksdbConfig;
 use crate::log_store::LogPosition;
 use crate::membership::Configuration;
 use crate::shard::Sharding;
 use crate::snapshot::GroupDirectory;
+use crate::state_machine::RocksdbConfig;
 
 /// The format of tables that all releases write. A newer RocksDB may have other defaults, which an
 /// earlier release could not read in a snapshot or after a downgrade.

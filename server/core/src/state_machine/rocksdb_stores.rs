@@ -10,8 +10,8 @@ use rocksdb::Cache;
 use super::rocksdb::{OwnCluster, Sharers};
 use super::{RocksdbStateStore, StateStoreError, StateStores};
 use crate::bootstrap::Founders;
-use crate::state_machine::RocksdbConfig;
 use crate::removal::{self, ASIDE, Aside, Ground};
+use crate::state_machine::RocksdbConfig;
 use crate::types::{GroupId, LogIndex};
 
 /// The states share one block cache, and the memory for writes.
@@ -49,10 +49,7 @@ impl RocksdbStateStores {
     }
 
     /// The directories of a group that were set aside in this directory of states, oldest first.
-    pub fn set_aside_in(
-        directory: &Path,
-        group: GroupId,
-    ) -> Result<Vec<PathBuf>, StateStoreError> {
+    pub fn set_aside_in(directory: &Path, group: GroupId) -> Result<Vec<PathBuf>, StateStoreError> {
         let aside = aside(directory, group);
         aside.folders().map_err(failed("list damaged states", &aside.0))
     }

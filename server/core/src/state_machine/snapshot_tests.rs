@@ -276,7 +276,8 @@ mod on_disk {
         // The files as they are now are what a process that ends here leaves.
         copy_directory(&path, &copied);
         let found =
-            RocksdbStateStore::open(&copied, &crate::state_machine::RocksdbConfig::STANDARD).unwrap();
+            RocksdbStateStore::open(&copied, &crate::state_machine::RocksdbConfig::STANDARD)
+                .unwrap();
         assert_eq!(found.applied(), at(7));
         assert_eq!(found.get(b"k").unwrap(), value("", 4));
     }
@@ -284,9 +285,11 @@ mod on_disk {
     #[test]
     fn the_two_kinds_refuse_each_others_snapshots() {
         let directory = tempfile::tempdir().unwrap();
-        let mut on_disk =
-            RocksdbStateStore::open(directory.path(), &crate::state_machine::RocksdbConfig::STANDARD)
-                .unwrap();
+        let mut on_disk = RocksdbStateStore::open(
+            directory.path(),
+            &crate::state_machine::RocksdbConfig::STANDARD,
+        )
+        .unwrap();
         let mut in_memory = MemoryStateStore::default();
         fill(&mut on_disk);
         fill(&mut in_memory);

@@ -16,12 +16,11 @@ use tonic::body::Body;
 use tonic::codegen::{Service, http};
 use tonic::service::Routes;
 use tonic::{Code, Status};
+use server_core::types::GroupId;
 
 use super::grpc::Api;
 use crate::metrics::{Metrics, Operation};
 use crate::security::{ConnectionHandle, Denial, Guard, Port};
-use crate::types::GroupId;
-
 use super::status_details::DetailsForm;
 
 /// The services of one port behind the middleware.

@@ -7,8 +7,8 @@ use proto::admin::StatusResponse;
 use proto::repairs::{NODE_HEADER, WithRepairs};
 use serde::{Deserialize, Serialize};
 use tonic::Response;
+use server_core::cluster_id::ClusterId;
 
-use crate::cluster_id::ClusterId;
 use crate::driver::NodeHandle;
 
 /// The content of the header. All fields are empty for a node of an earlier version.

@@ -7,12 +7,12 @@ use std::time::Duration;
 use tonic_health::ServingStatus;
 use tonic_health::pb::health_server::{Health, HealthServer};
 use tonic_health::server::HealthReporter;
+use server_core::replica::ReplicaStatus;
+use server_core::types::{GroupId, NodeId};
 
 use crate::driver::NodeHandle;
 use crate::metrics::GroupView;
-use crate::replica::ReplicaStatus;
 use crate::resharding::ShardMapCache;
-use crate::types::{GroupId, NodeId};
 
 /// Interval at which the health service looks for changes.
 const INTERVAL: Duration = Duration::from_millis(100);

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use server_core::shard::SHARDS_MAX;
+
 use super::record::{Counts, GroupStart, Header, Kind, Page};
-use crate::shard::SHARDS_MAX;
 
 /// The description of a backup.
 #[derive(Debug, Clone, Default, PartialEq)]

@@ -3,9 +3,10 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use server_core::log_store::LogStoreError;
+use server_core::state_machine::{StateMachineError, StateStoreError};
+
 use crate::data_dir::DataDirError;
-use crate::log_store::LogStoreError;
-use crate::state_machine::{StateMachineError, StateStoreError};
 
 /// A backup or a data directory cannot be written or read.
 #[derive(Debug, thiserror::Error)]

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::vec;
 
 use bytes::Bytes;
-
-use super::record::{Counts, GroupStart, Key, Kind, Lease, Lock, Page, Record};
-use crate::snapshot::{FilePosition, SnapshotSource};
-use crate::state_machine::{
+use server_core::snapshot::{FilePosition, SnapshotSource};
+use server_core::state_machine::{
     self, KeyRange, MemoryStateStore, SnapshotStore, StateStore, StateStoreError,
 };
-use crate::types::GroupId;
+use server_core::types::GroupId;
+
+use super::record::{Counts, GroupStart, Key, Kind, Lease, Lock, Page, Record};
 
 /// Limits of a page. One key always fits.
 const PAGE_BYTES_MAX: usize = 1 << 20;

@@ -13,20 +13,22 @@ use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use raft::eraftpb::HardState;
+use server_core::bootstrap::{FoundersRecord, Standing};
+use server_core::cluster_id::ClusterId;
+use server_core::command::{COMMAND_VERSION, LockHolder, Versioned};
+use server_core::log_store::{LogBatch, LogPosition, LogStore, SegmentLogStore};
+use server_core::membership::Configuration;
+use server_core::shard::{
+    Ownership, Placement, REPLICAS_MAX, ShardGroup, ShardMap, Sharding, place,
+};
+use server_core::state_machine::{Changes, Lease, RocksdbStateStore, StateStore};
+use server_core::types::{GroupId, LogIndex, NodeId, Term};
 
 use super::error::{BackupError, damaged};
 use super::record::{Counts, Page};
 use super::target::Target;
-use crate::bootstrap::{FoundersRecord, Standing};
-use crate::cluster_id::ClusterId;
-use crate::command::{COMMAND_VERSION, LockHolder, Versioned};
 use crate::config::RocksdbConfig;
 use crate::data_dir::{DataDir, new_incarnation};
-use crate::log_store::{LogBatch, LogPosition, LogStore, SegmentLogStore};
-use crate::membership::Configuration;
-use crate::shard::{Ownership, Placement, REPLICAS_MAX, ShardGroup, ShardMap, Sharding, place};
-use crate::state_machine::{Changes, Lease, RocksdbStateStore, StateStore};
-use crate::types::{GroupId, LogIndex, NodeId, Term};
 
 /// The distance to the old revisions if the clock is behind them.
 const REVISION_GAP: u64 = 1 << 32;

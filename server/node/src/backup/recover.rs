@@ -17,6 +17,10 @@ mod survivor;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use server_core::shard::{SHARDS_MAX, ShardMap};
+use server_core::state_machine::StateStore;
+use server_core::types::{GroupId, NodeId};
+
 use self::holders::{FIRST, Holders, States};
 use self::latest::{Latest, Remains};
 use self::survivor::Survivor;
@@ -24,9 +28,6 @@ use super::error::{BackupError, damaged};
 use super::export::revision;
 use super::new_cluster::{Made, NewCluster, Origin, Plan};
 use super::target::Target;
-use crate::shard::{SHARDS_MAX, ShardMap};
-use crate::state_machine::StateStore;
-use crate::types::{GroupId, NodeId};
 
 /// The treatment of keys that none of the survivors has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

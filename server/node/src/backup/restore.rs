@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
+use server_core::types::GroupId;
+
 use super::error::{BackupError, damaged};
 use super::new_cluster::{Made, NewCluster, Origin, Plan};
 use super::reader::read_backup;
 use super::record::Kind;
 use super::target::Target;
 use super::verify::verify_file;
-use crate::types::GroupId;
 
 /// Reads the file twice: to check it, and to fill the new directories.
 pub fn restore(file: &Path, plan: &Plan) -> Result<Made, BackupError> {

@@ -2,12 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
+use server_core::log_store::{InspectedLog, LogPosition};
+use server_core::snapshot::GroupDirectory;
+use server_core::state_machine::{RocksdbStateStore, RocksdbStateStores, StateStore};
+use server_core::types::{GroupId, LogIndex, NodeId, Term};
+
 use super::error::{BackupError, damaged};
 use crate::data_dir::DataDir;
-use crate::log_store::{InspectedLog, LogPosition};
-use crate::snapshot::GroupDirectory;
-use crate::state_machine::{RocksdbStateStore, RocksdbStateStores, StateStore};
-use crate::types::{GroupId, LogIndex, NodeId, Term};
 
 /// A data directory that is locked against its node.
 pub(super) struct StoppedNode {

@@ -16,10 +16,11 @@ use std::io::ErrorKind;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use server_core::removal::{self, Ground};
+use server_core::types::NodeId;
+
 use super::error::{BackupError, io};
 use super::writer::sync_parent;
-use crate::removal::{self, Ground};
-use crate::types::NodeId;
 
 const UNFINISHED: &str = "unfinished";
 const META: &str = "meta.json";

@@ -4,16 +4,18 @@ use std::fs;
 use std::path::Path;
 
 use raft::eraftpb::EntryType;
+use server_core::command::LogCommand;
+use server_core::log_store::{InspectedLog, LogPosition};
+use server_core::state_machine::{
+    RocksdbStateStore, StateMachineError, StateStore, StateStoreError,
+};
+use server_core::types::{GroupId, LogIndex, NodeId};
 
 use super::contents::Summary;
 use super::error::{BackupError, damaged};
 use super::reader::read_backup;
 use super::stopped_node::StoppedNode;
-use crate::command::LogCommand;
 use crate::data_dir::DataDirError;
-use crate::log_store::{InspectedLog, LogPosition};
-use crate::state_machine::{RocksdbStateStore, StateMachineError, StateStore, StateStoreError};
-use crate::types::{GroupId, LogIndex, NodeId};
 
 /// The result of checking a data directory.
 #[derive(Debug)]

@@ -6,11 +6,11 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use prost::Message;
+use server_core::removal::{self, Ground};
 
 use super::contents::{Contents, Summary};
 use super::error::{BackupError, io};
 use super::record::{End, FORMAT, Kind, MAGIC, Record};
-use crate::removal::{self, Ground};
 
 /// An unfinished backup. Dropping it removes the file.
 #[derive(Debug)]

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::driver::Fsync;
 use crate::space::SpaceLimits;
-use crate::types::NodeId;
+use server_core::types::NodeId;
 
 use super::duration::{self, Span};
 use super::server_config::{Mode, ServerConfig};

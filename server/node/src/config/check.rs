@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::shard::SHARDS_MAX;
-use crate::types::NodeId;
+use server_core::shard::SHARDS_MAX;
+use server_core::types::NodeId;
 
 use super::server_config::{Mode, ServerConfig};
 

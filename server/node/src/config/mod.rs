@@ -27,9 +27,8 @@ pub use check::ConfigError;
 pub use duration::parse as parse_duration;
 #[cfg(any(test, fuzzing))]
 pub use fuzz::settings as fuzz;
-pub use server_core::state_machine::RocksdbConfig;
 pub use server_config::{
-    HttpConfig, Limits, Mode, SecurityConfig, ServerConfig, SnapshotConfig, Storage,
-    TlsFiles,
+    HttpConfig, Limits, Mode, SecurityConfig, ServerConfig, SnapshotConfig, Storage, TlsFiles,
 };
+pub use server_core::state_machine::RocksdbConfig;
 pub use settings::{SAMPLE, Settings, SettingsError, Timing};

@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use server_core::types::NodeId;
 
-pub use crate::state_machine::RocksdbConfig;
 use crate::driver::Fsync;
-use crate::types::NodeId;
+pub use server_core::state_machine::RocksdbConfig;
 
 /// The complete configuration of a server. [`super::Settings`] has the defaults.
 #[derive(Debug, Clone, PartialEq)]
@@ -123,8 +123,6 @@ impl SnapshotConfig {
     pub const STANDARD: SnapshotConfig =
         SnapshotConfig { entries: 10_000, bytes: 256 << 20, retain: 2 };
 }
-
-
 
 /// The HTTP interface.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -12,11 +12,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use toml::{Table, Value};
+use server_core::types::NodeId;
 
 use crate::driver::Fsync;
 use crate::space::SpaceLimits;
-use crate::types::NodeId;
-
 use super::args::{StorageKind, UsageError};
 use super::duration::Span;
 use super::server_config::{

@@ -20,7 +20,6 @@ const AFTER_CHECKSUM: &[u8] = b"\"\n}\n";
 const FIELD: &[u8] = b"\"crc32c\"";
 const DIGITS: usize = 8;
 
-
 /// The content of a file with these fields, one line each.
 pub(super) fn encode_json(fields: &impl Serialize) -> Vec<u8> {
     let text = serde_json::to_vec_pretty(fields).expect("plain numbers and names are valid JSON");

@@ -6,9 +6,9 @@
 use std::fs;
 
 use serde::{Deserialize, Serialize};
+use server_core::command::COMMAND_VERSION;
 
 use super::{DataDir, DataDirError, SHARDS_FILE, checked, read_json, write_file, write_if_changed};
-use crate::command::COMMAND_VERSION;
 
 const FILE: &str = "command-version";
 const COPY: &str = "command-version.copy";
@@ -90,7 +90,7 @@ impl DataDir {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::NodeId;
+    use server_core::types::NodeId;
 
     #[test]
     fn a_directory_keeps_the_version_of_the_program_that_it_came_from() {

@@ -5,9 +5,9 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use serde::Deserialize;
+use server_core::types::NodeId;
 
 use super::{DataDir, DataDirError, check_meta, io, read_if_there};
-use crate::types::NodeId;
 
 /// The owner of a directory, as `meta.json` names it.
 #[derive(Default, Deserialize)]

@@ -8,11 +8,11 @@ use std::fs;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
+use server_core::bootstrap::FoundersRecord;
+use server_core::cluster_id::ClusterId;
+use server_core::types::NodeId;
 
 use super::{DataDir, DataDirError, checked, write_if_changed};
-use crate::bootstrap::FoundersRecord;
-use crate::cluster_id::ClusterId;
-use crate::types::NodeId;
 
 const FILES: [&str; 2] = ["cluster", "cluster.copy"];
 
@@ -74,10 +74,10 @@ impl DataDir {
     /// segments without an identity.
     pub(crate) fn open_log<T, E: From<DataDirError>>(
         &self,
-        founders: &crate::bootstrap::Founders,
+        founders: &server_core::bootstrap::Founders,
         open: impl FnOnce() -> Result<T, E>,
     ) -> Result<T, E> {
-        use crate::removal::{self, Ground};
+        use server_core::removal::{self, Ground};
 
         let owner = self.log_owner_file();
         let is_new = !owner.exists() && !self.has_log_file("segment");
@@ -113,13 +113,13 @@ impl DataDir {
     }
 
     /// This directory as the owner of its states. Without `meta.json`, the log names the directory.
-    pub fn state_owner(&self) -> crate::state_machine::StateOwner {
+    pub fn state_owner(&self) -> server_core::state_machine::StateOwner {
         let (node, incarnation, cluster) =
             match self.read_log_owner().filter(|_| self.incarnation == 0) {
                 Some(owner) => (NodeId(owner.node), owner.incarnation, owner.cluster_id()),
                 None => (self.node, self.incarnation, self.cluster_id()),
             };
-        crate::state_machine::StateOwner { node, incarnation, cluster }
+        server_core::state_machine::StateOwner { node, incarnation, cluster }
     }
 
     /// The cluster that the log names; unknown if that file cannot be read.

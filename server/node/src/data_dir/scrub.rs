@@ -4,15 +4,16 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use server_core::bootstrap::Founders;
+use server_core::medium;
+use server_core::shard::ShardMap;
+use server_core::state_machine::RocksdbStateStore;
+use server_core::types::GroupId;
+
 use super::{
     DataDir, DataDirError, FOUNDERS_FILE, SHARDS_FILE, checked, read_if_there, write_file,
 };
-use crate::bootstrap::Founders;
 use crate::driver::ScrubbedDirectory;
-use crate::medium;
-use crate::shard::ShardMap;
-use crate::state_machine::RocksdbStateStore;
-use crate::types::GroupId;
 
 struct KnownFiles {
     directory: PathBuf,

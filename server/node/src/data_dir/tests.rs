@@ -1,5 +1,6 @@
+use server_core::bootstrap::Standing;
+
 use super::*;
-use crate::bootstrap::Standing;
 
 fn open(path: &Path, cluster: &str, node: u64) -> Result<DataDir, DataDirError> {
     DataDir::open(path, cluster, NodeId(node))

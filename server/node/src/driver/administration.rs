@@ -1,11 +1,10 @@
 //! Requests of operators to a group.
 
 use tokio::sync::oneshot;
-
-use crate::log_store::LogPosition;
-use crate::membership::Configuration;
-use crate::replica::{Input, MemberChange};
-use crate::types::{NodeId, RequestId};
+use server_core::log_store::LogPosition;
+use server_core::membership::Configuration;
+use server_core::replica::{Input, MemberChange};
+use server_core::types::{NodeId, RequestId};
 
 use super::messages::NodeError;
 

@@ -9,20 +9,19 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use prost::Message as _;
-
-use super::storage_watch::Activity;
-use crate::layers::{Layers, StateMachineLayer};
-use crate::membership::Configuration;
-use crate::metrics::{GroupMetrics, Metrics};
-use crate::replica::{AppliedState, CommittedEntry};
-use crate::snapshot::ReceivedSnapshot;
-use crate::state_machine::{
+use server_core::membership::Configuration;
+use server_core::replica::{AppliedState, CommittedEntry};
+use server_core::snapshot::ReceivedSnapshot;
+use server_core::state_machine::{
     Applied, Compacted, Query, QueryReply, ScrubProgress, SnapshotStore, SnapshotWork,
     StateMachine, StateMachineConfig, StateMachineError, StateSize, StateStore, StateStores,
 };
-use crate::types::{GroupId, LogIndex};
-use crate::watch::{WatchFeed, WatchHub, WatchLimits};
+use server_core::types::{GroupId, LogIndex};
+use server_core::watch::{WatchFeed, WatchHub, WatchLimits};
 
+use super::storage_watch::Activity;
+use crate::layers::{Layers, StateMachineLayer};
+use crate::metrics::{GroupMetrics, Metrics};
 use super::group::{AddedState, ApplyTask, Completion};
 use super::housekeeping::Chore;
 use super::inbox::{Inbox, PendingRead, Urgency};
@@ -332,7 +331,8 @@ impl<S: StateStores> ApplyThread<S> {
         let mut states = self.states.lock().unwrap_or_else(PoisonError::into_inner);
         states.remove(group)?;
         // The rings of the other groups keep their sizes, so a further one gets the least share.
-        let groups = if self.machines.is_empty() { 1 } else { crate::shard::SHARDS_MAX as usize };
+        let groups =
+            if self.machines.is_empty() { 1 } else { server_core::shard::SHARDS_MAX as usize };
         let watch = super::node::watch_limits(groups);
         let config = MachinesConfig { watch, ..self.config.clone() };
         let machine = Machine::open(&mut *states, group, &config)?;

@@ -12,13 +12,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::layers::Layers;
-use crate::log_store::RecoveredLog;
-use crate::membership::Configuration;
-use crate::replica::{AppliedState, Replica, ReplicaConfig};
-use crate::shard::{SHARDS_MAX, mix};
-use crate::types::GroupId;
+use server_core::log_store::RecoveredLog;
+use server_core::membership::Configuration;
+use server_core::replica::{AppliedState, Replica, ReplicaConfig};
+use server_core::shard::{SHARDS_MAX, mix};
+use server_core::types::GroupId;
 
+use crate::layers::Layers;
 use super::core_thread::Outbox;
 use super::directory::Directory;
 use super::group::{

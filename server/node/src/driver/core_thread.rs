@@ -13,14 +13,15 @@ use std::sync::mpsc::Sender;
 use std::time::Instant;
 
 use raft::eraftpb;
+use server_core::bootstrap::{Founders, Standing};
+use server_core::log_store::LogPosition;
+use server_core::replica::{
+    CommittedEntry, Input, Persist, Rejection, ReplicaConfig, SendSnapshot,
+};
+use server_core::types::{GroupId, NodeId, RequestId, Role};
 
 use super::storage_watch::StorageWatch;
-use crate::bootstrap::{Founders, Standing};
-use crate::log_store::LogPosition;
 use crate::metrics::Metrics;
-use crate::replica::{CommittedEntry, Input, Persist, Rejection, ReplicaConfig, SendSnapshot};
-use crate::types::{GroupId, NodeId, RequestId, Role};
-
 use super::appends;
 use super::changes::Changes;
 use super::directory::Directory;

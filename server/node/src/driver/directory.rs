@@ -5,12 +5,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, Weak};
 
 use tokio::sync::watch;
+use server_core::replica::{Repairs, ReplicaStatus};
+use server_core::snapshot::{SnapshotSource, SnapshotStaging};
+use server_core::types::{GroupId, NodeId, Role, Term};
+use server_core::watch::WatchHub;
 
 use super::snapshot_io::CountedStaging;
-use crate::replica::{Repairs, ReplicaStatus};
-use crate::snapshot::{SnapshotSource, SnapshotStaging};
-use crate::types::{GroupId, NodeId, Role, Term};
-use crate::watch::WatchHub;
 
 /// The leader of a group, as far as the replica on this node knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

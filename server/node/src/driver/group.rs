@@ -7,16 +7,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 use raft::eraftpb::Entry;
 use tokio::sync::oneshot;
-
-use crate::log_store::{Fragments, LogPosition, LogStoreError, RecoveredLog};
-use crate::membership::Configuration;
-use crate::replica::{AppliedEntry, AppliedState, CommittedEntry, Persist};
-use crate::snapshot::{ReceivedSnapshot, SnapshotSource, SnapshotStaging};
-use crate::state_machine::{
+use server_core::log_store::{Fragments, LogPosition, LogStoreError, RecoveredLog};
+use server_core::membership::Configuration;
+use server_core::replica::{AppliedEntry, AppliedState, CommittedEntry, Persist};
+use server_core::snapshot::{ReceivedSnapshot, SnapshotSource, SnapshotStaging};
+use server_core::state_machine::{
     Compacted, LeaseChange, ScrubProgress, ScrubStep, StateMachineError, StateSize,
 };
-use crate::types::{GroupId, LogIndex, NodeId, PersistNumber};
-use crate::watch::WatchHub;
+use server_core::types::{GroupId, LogIndex, NodeId, PersistNumber};
+use server_core::watch::WatchHub;
 
 use super::inbox::PendingRead;
 

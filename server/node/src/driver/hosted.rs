@@ -4,16 +4,15 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use tokio::sync::watch;
+use server_core::consensus::StorageWait;
+use server_core::log_store::LogPosition;
+use server_core::membership::Configuration;
+use server_core::replica::{Effects, Input, Rejection, Repairs, Replica, ReplicaStatus, Reply};
+use server_core::shard::first_leader;
+use server_core::snapshot::{ReceivedSnapshot, SnapshotSource};
+use server_core::types::{GroupId, NodeId, RequestId, Role, Term};
 
-use crate::consensus::StorageWait;
 use crate::layers::ReplicaLayer;
-use crate::log_store::LogPosition;
-use crate::membership::Configuration;
-use crate::replica::{Effects, Input, Rejection, Repairs, Replica, ReplicaStatus, Reply};
-use crate::shard::first_leader;
-use crate::snapshot::{ReceivedSnapshot, SnapshotSource};
-use crate::types::{GroupId, NodeId, RequestId, Role, Term};
-
 use super::administration::{AdministerReply, Administered};
 use super::inbox::PendingRead;
 use super::messages::{KeptAlive, NodeError, WriteReply};

@@ -3,13 +3,13 @@
 use std::sync::mpsc::Receiver;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use crate::metrics::Metrics;
-use crate::state_machine::{
+use server_core::state_machine::{
     CompactionWork, ScrubProgress, ScrubWork, SnapshotWork, StateMachineError, StateStoreError,
     StateStores,
 };
-use crate::types::GroupId;
+use server_core::types::GroupId;
 
+use crate::metrics::Metrics;
 use super::apply_thread::Machine;
 use super::group::Completion;
 use super::inbox::{Inbox, Urgency};

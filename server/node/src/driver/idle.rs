@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use crate::types::GroupId;
+use server_core::types::GroupId;
 
 /// Time without an event after which a group is idle: several times as long as a write, and much
 /// shorter than a tick.

@@ -9,11 +9,10 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use raft::eraftpb;
-
-use crate::command::LogCommand;
-use crate::shard::Segment;
-use crate::state_machine::Query;
-use crate::types::GroupId;
+use server_core::command::LogCommand;
+use server_core::shard::Segment;
+use server_core::state_machine::Query;
+use server_core::types::GroupId;
 
 use super::administration::{Administer, AdministerReply};
 use super::group::{Completion, GroupChange, GroupError};

@@ -1,6 +1,6 @@
 //! The limits that the logs of all groups share.
 
-use crate::replica::Replica;
+use server_core::replica::Replica;
 
 /// Size of the entries in memory, of all groups. New entries stay in memory until they are applied,
 /// and have limits of their own.
@@ -55,13 +55,13 @@ impl LogBudget {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::{Command, LogCommand, Put};
-    use crate::consensus::EngineKind;
     use crate::driver::tests::replica_config;
-    use crate::log_store::RecoveredLog;
-    use crate::membership::Configuration;
-    use crate::replica::{AppliedState, Input, ReplicaConfig};
-    use crate::types::RequestId;
+    use server_core::command::{Command, LogCommand, Put};
+    use server_core::consensus::EngineKind;
+    use server_core::log_store::RecoveredLog;
+    use server_core::membership::Configuration;
+    use server_core::replica::{AppliedState, Input, ReplicaConfig};
+    use server_core::types::RequestId;
 
     /// A replica that has written and applied this many entries of a kilobyte each.
     fn replica(entries: u64) -> Replica {

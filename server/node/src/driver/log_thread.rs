@@ -7,14 +7,13 @@ use std::sync::mpsc::Receiver;
 use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
+use server_core::log_store::{LogBatch, LogStore, LogStoreError, RecoveredLog};
+use server_core::replica::Persist;
+use server_core::state_machine::ScrubProgress;
+use server_core::types::{GroupId, PersistNumber};
 
 use super::storage_watch::Activity;
-use crate::log_store::{LogBatch, LogStore, LogStoreError, RecoveredLog};
 use crate::metrics::Metrics;
-use crate::replica::Persist;
-use crate::state_machine::ScrubProgress;
-use crate::types::{GroupId, PersistNumber};
-
 use super::group::{Completion, LogTask, persist_bytes};
 use super::inbox::{Inbox, Urgency};
 

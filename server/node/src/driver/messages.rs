@@ -1,9 +1,9 @@
 //! Requests to the replicas of a node, and their answers.
 
-use crate::command::{LogCommand, Outcome};
-use crate::replica::Rejection;
-use crate::state_machine::{Query, QueryReply};
-use crate::types::{LogIndex, Term};
+use server_core::command::{LogCommand, Outcome};
+use server_core::replica::Rejection;
+use server_core::state_machine::{Query, QueryReply};
+use server_core::types::{LogIndex, Term};
 
 /// The reason why this node did not answer a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

@@ -24,10 +24,10 @@ use bytes::Bytes;
 use super::core_thread::{Outbox, RequestIds};
 use super::group::ApplyTask;
 use super::hosted::{Hosted, HostedGroups};
-use crate::replica::Input;
 use crate::space::SpaceConfig;
-use crate::state_machine::{Compacted, StateSize};
-use crate::types::{GroupId, LogIndex};
+use server_core::replica::Input;
+use server_core::state_machine::{Compacted, StateSize};
+use server_core::types::{GroupId, LogIndex};
 
 /// With more room than this, writes leave their garbage to the ordinary snapshots and compactions.
 /// Deletes do not, because they are too small to cause any.

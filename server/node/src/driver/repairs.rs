@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use server_core::log_store::{Fragments, LogStore};
+use server_core::types::{GroupId, LogIndex, Term};
+
 use super::core_thread::Outbox;
 use super::group::{ApplyTask, LogTask};
 use super::hosted::HostedGroups;
-use crate::log_store::{Fragments, LogStore};
-use crate::types::{GroupId, LogIndex, Term};
 
 /// Gives each replica under repair the first pages of the fragments of its earlier log.
 pub(super) fn add_fragments(log: &mut dyn LogStore, groups: &mut HostedGroups) {

@@ -11,15 +11,16 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use server_core::medium::Condition;
+use server_core::replica::ReplicaConfig;
+use server_core::state_machine::{ScrubProgress, ScrubStep};
+use server_core::types::GroupId;
+
 use super::core_thread::Outbox;
 use super::group::{ApplyTask, LogTask};
 use super::hosted::HostedGroups;
 use super::scrub_repair::{ScrubRepair, Subject};
-use crate::medium::Condition;
 use crate::metrics::Metrics;
-use crate::replica::ReplicaConfig;
-use crate::state_machine::{ScrubProgress, ScrubStep};
-use crate::types::GroupId;
 
 const BYTES_PER_SECOND: f64 = (4 << 20) as f64;
 /// Writes wait during a step of the log.

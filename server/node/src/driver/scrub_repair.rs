@@ -14,13 +14,13 @@ use std::time::{Duration, Instant};
 
 use prost::Message as _;
 use raft::eraftpb::{Message, MessageType};
+use server_core::medium::Condition;
+use server_core::replica::{Replica, ReplicaConfig};
+use server_core::types::{GroupId, NodeId};
 
 use super::core_thread::{Outbox, PeerSender};
 use super::group::ApplyTask;
 use super::hosted::HostedGroups;
-use crate::medium::Condition;
-use crate::replica::{Replica, ReplicaConfig};
-use crate::types::{GroupId, NodeId};
 
 /// The start of a message's context, which an encoded [`Question`] or [`Answer`] follows.
 const QUESTION: &[u8] = b"scrub?";

@@ -4,10 +4,9 @@ use std::fmt;
 use std::sync::Arc;
 
 use raft::eraftpb;
-
-use crate::snapshot::{FilePosition, ReceivedSnapshot, SnapshotError, SnapshotMeta};
-use crate::snapshot::{SnapshotSink, SnapshotSource, SnapshotStaging};
-use crate::types::{GroupId, NodeId};
+use server_core::snapshot::{FilePosition, ReceivedSnapshot, SnapshotError, SnapshotMeta};
+use server_core::snapshot::{SnapshotSink, SnapshotSource, SnapshotStaging};
+use server_core::types::{GroupId, NodeId};
 
 /// A snapshot that a replica sends to a follower.
 #[derive(Debug)]

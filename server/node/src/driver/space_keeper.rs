@@ -7,19 +7,19 @@ use std::time::{Duration, Instant};
 
 use prost::Message as _;
 use raft::eraftpb;
+use server_core::command::{Command, LogCommand, RevokeLease};
+use server_core::replica::{Input, Rejection, ReplicaConfig};
+use server_core::state_machine::StateSize;
+use server_core::types::{GroupId, NodeId};
 
 use super::core_thread::{Outbox, RequestIds};
 use super::group::ApplyTask;
 use super::hosted::{Hosted, HostedGroups};
 use super::reclaimer::{Parts, Reclaimer};
-use crate::command::{Command, LogCommand, RevokeLease};
 use crate::metrics::Metrics;
-use crate::replica::{Input, Rejection, ReplicaConfig};
 use crate::space::{
     Ledger, Report, Room, SpaceConfig, SpaceLimit, adds_data, disk_room, quota_room,
 };
-use crate::state_machine::StateSize;
-use crate::types::{GroupId, NodeId};
 
 /// Interval at which the states are measured.
 const MEASURE_INTERVAL: Duration = Duration::from_millis(100);

@@ -5,16 +5,16 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use raft::eraftpb::{Entry, HardState};
+use server_core::command::{Command, LogCommand, Put};
+use server_core::consensus::EngineKind;
+use server_core::log_store::{LogBatch, LogStore, Repair, SimulatedLog, fails_checksum};
+use server_core::replica::{Effects, Replica, ReplicaConfig};
+use server_core::state_machine::MemoryStateStores;
+use server_core::types::{GroupId, LogIndex, Role};
 
 use super::tests::{NoPeers, eventually, nodes, replica_config};
 use super::{Fsync, Node, NodeConfig};
-use crate::command::{Command, LogCommand, Put};
-use crate::consensus::EngineKind;
 use crate::layers::{Layers, NoLayers, ReplicaLayer};
-use crate::log_store::{LogBatch, LogStore, Repair, SimulatedLog, fails_checksum};
-use crate::replica::{Effects, Replica, ReplicaConfig};
-use crate::state_machine::MemoryStateStores;
-use crate::types::{GroupId, LogIndex, Role};
 
 const GROUP: GroupId = GroupId(0);
 

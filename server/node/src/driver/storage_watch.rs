@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::consensus::StorageWait;
+use server_core::consensus::StorageWait;
 
 /// Election timeouts after which an earlier wait counts half.
 const HALF_LIFE_TIMEOUTS: f64 = 2.0;

@@ -10,10 +10,10 @@
 //! The log is never changed. A replica with an empty state replays a log that begins at the first
 //! entry, and otherwise waits for a snapshot (`consensus/repair_state.rs`).
 
-use crate::log_store::{LogStore, OnDamage, PartlyLoadedLog, RecoveredLog, Repair};
-use crate::replica::ReplicaError;
-use crate::state_machine::{StateMachineError, StateStores};
-use crate::types::{GroupId, LogIndex, NodeId};
+use server_core::log_store::{LogStore, OnDamage, PartlyLoadedLog, RecoveredLog, Repair};
+use server_core::replica::ReplicaError;
+use server_core::state_machine::{StateMachineError, StateStores};
+use server_core::types::{GroupId, LogIndex, NodeId};
 
 use super::apply_thread::{Machine, MachinesConfig};
 use super::node::StartError;

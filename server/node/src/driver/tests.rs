@@ -7,22 +7,22 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft::eraftpb;
+use server_core::command::{Command, LogCommand, Put};
+use server_core::consensus::EngineKind;
+use server_core::log_store::{LogBatch, LogStore, LogStoreError, MemoryLogStore, RecoveredLog};
+use server_core::membership::Configuration;
+use server_core::replica::{
+    AppliedState, CompactionConfig, Effects, Input, Rejection, Replica, ReplicaConfig, Reply,
+};
+use server_core::state_machine::{
+    AnyStateMachine, KeyRange, MemoryStateStores, Query, QueryReply, StateMachineError,
+};
+use server_core::types::{GroupId, LogIndex, NodeId, RequestId, Role};
+use server_core::watch::WatchError;
 
 use super::hosted::Hosted;
 use super::*;
-use crate::command::{Command, LogCommand, Put};
-use crate::consensus::EngineKind;
 use crate::layers::{Layers, NoLayers, ReplicaLayer, StateMachineLayer};
-use crate::log_store::{LogBatch, LogStore, LogStoreError, MemoryLogStore, RecoveredLog};
-use crate::membership::Configuration;
-use crate::replica::{
-    AppliedState, CompactionConfig, Effects, Input, Rejection, Replica, ReplicaConfig, Reply,
-};
-use crate::state_machine::{
-    AnyStateMachine, KeyRange, MemoryStateStores, Query, QueryReply, StateMachineError,
-};
-use crate::types::{GroupId, LogIndex, NodeId, RequestId, Role};
-use crate::watch::WatchError;
 
 const DEADLINE: Duration = Duration::from_secs(20);
 

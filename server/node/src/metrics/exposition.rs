@@ -9,11 +9,10 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
+use server_core::replica::ReplicaStatus;
+use server_core::types::{NodeId, Role};
 
-use crate::replica::ReplicaStatus;
 use crate::space::SpaceLimit;
-use crate::types::{NodeId, Role};
-
 use super::instruments::Histogram;
 use super::registry::{LIMITS, Metrics, OPERATIONS, REFUSALS};
 
@@ -327,7 +326,7 @@ mod tests {
 
     use super::*;
     use crate::metrics::{Operation, Refused};
-    use crate::types::{LogIndex, Term};
+    use server_core::types::{LogIndex, Term};
 
     fn view() -> GroupView {
         let status = ReplicaStatus {

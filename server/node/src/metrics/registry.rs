@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use crate::shard::SHARDS_MAX;
-use crate::types::NodeId;
+use server_core::shard::SHARDS_MAX;
+use server_core::types::NodeId;
 
 use super::instruments::{Counter, Gauge, Histogram};
 

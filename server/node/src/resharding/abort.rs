@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::types::{GroupId, NodeId};
+use server_core::types::{GroupId, NodeId};
 
 use super::Resharding;
 use super::coordinator::{StepError, change_map, current_map, first_leader_elsewhere, leads};

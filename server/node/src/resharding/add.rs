@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use crate::bootstrap::Founders;
-use crate::shard::{AddGroupError, Placement, ShardMap};
-use crate::space::Shortage;
-use crate::types::{GroupId, NodeId};
+use server_core::bootstrap::Founders;
+use server_core::shard::{AddGroupError, Placement, ShardMap};
+use server_core::types::{GroupId, NodeId};
 
+use crate::space::Shortage;
 use super::coordinator::{StepError, change_map, current_map, first_leader_elsewhere, leads};
 use super::{Resharding, Shared};
 

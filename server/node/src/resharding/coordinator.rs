@@ -6,15 +6,14 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use prost::Message;
-
-use crate::command::{
+use server_core::command::{
     Activate, ChangeMap, Freeze, Ingest, LeavingPage, LeavingQuestion, MapQuestion, Outcome,
     OutcomeKind, Reserve, SessionsPage, SessionsQuestion, ShardAnswer, ShardQuestion, ShardStep,
 };
-use crate::shard::{
+use server_core::shard::{
     Migration, MigrationStage, NoGroups, Segment, ShardMap, ShardMapError, Source, union,
 };
-use crate::types::{GroupId, NodeId, Role};
+use server_core::types::{GroupId, NodeId, Role};
 
 use super::Shared;
 use super::copy::{copy, delete};
@@ -365,12 +364,14 @@ mod tests {
     use std::sync::Mutex;
 
     use super::*;
-    use crate::command::{Command, LogCommand, Put, ShardQuery};
-    use crate::replica::CommittedEntry;
     use crate::resharding::ShardMapCache;
-    use crate::shard::Placement;
-    use crate::state_machine::{MemoryStateStore, Query, QueryReply, StateMachine, StateStore};
-    use crate::types::{LogIndex, Term};
+    use server_core::command::{Command, LogCommand, Put, ShardQuery};
+    use server_core::replica::CommittedEntry;
+    use server_core::shard::Placement;
+    use server_core::state_machine::{
+        MemoryStateStore, Query, QueryReply, StateMachine, StateStore,
+    };
+    use server_core::types::{LogIndex, Term};
 
     /// Groups that apply each command at once.
     struct Machines {

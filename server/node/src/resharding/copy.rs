@@ -4,13 +4,12 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-
-use crate::command::{
+use server_core::command::{
     CensusPage, CensusQuestion, Forget, HeldQuestion, Ingest, LeavingPage, ShardAnswer,
     ShardQuestion, ShardStep,
 };
-use crate::shard::Segment;
-use crate::types::GroupId;
+use server_core::shard::Segment;
+use server_core::types::GroupId;
 
 use super::coordinator::{StepError, done, still_leads};
 use super::groups::Groups;

@@ -10,17 +10,16 @@ use proto::raft::groups_client::GroupsClient;
 use proto::raft::{GroupRefusal, GroupReply, GroupRequest, group_reply, group_request};
 use tonic::Request;
 use tonic::transport::Channel;
-
-use crate::command::{
+use server_core::command::{
     LogCommand, MapAnswer, MapQuestion, Outcome, ShardAnswer, ShardQuery, ShardQuestion,
     ShardReply, ShardStep,
 };
+use server_core::state_machine::{Query, QueryReply};
+use server_core::types::{GroupId, NodeId};
+
 use crate::driver::NodeHandle;
 use crate::leader_finder::LeaderFinder;
-use crate::state_machine::{Query, QueryReply};
 use crate::transport::PeerConnections;
-use crate::types::{GroupId, NodeId};
-
 use super::groups::Unreached;
 use super::service::MESSAGE_BYTES_MAX;
 use super::{ReshardingConfig, ShardMapCache};

@@ -1,7 +1,7 @@
 //! The interface between a coordinator and the groups of its cluster.
 
-use crate::command::{Outcome, ShardAnswer, ShardQuestion, ShardStep};
-use crate::types::GroupId;
+use server_core::command::{Outcome, ShardAnswer, ShardQuestion, ShardStep};
+use server_core::types::GroupId;
 
 use super::coordinator::leads;
 use super::{ShardMapCache, Shared};

@@ -5,11 +5,11 @@
 
 use std::time::Duration;
 
-use crate::driver::Administer;
-use crate::replica::{MemberRole, ReplicaStatus};
-use crate::shard::{LedGroup, handover};
-use crate::types::{GroupId, NodeId, Role};
+use server_core::replica::{MemberRole, ReplicaStatus};
+use server_core::shard::{LedGroup, handover};
+use server_core::types::{GroupId, NodeId, Role};
 
+use crate::driver::Administer;
 use super::Shared;
 
 /// Time limit for a transfer.

@@ -3,8 +3,7 @@
 use std::sync::{Arc, PoisonError, RwLock};
 
 use tokio::sync::Notify;
-
-use crate::shard::{NoGroups, ShardMap, Shards};
+use server_core::shard::{NoGroups, ShardMap, Shards};
 
 /// The newest shard map that this node has seen, shared by all its parts. The map may be outdated:
 /// then the groups refuse the requests that were sent by it. Cheap to clone.
@@ -54,7 +53,7 @@ impl ShardMapCache {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::NodeId;
+    use server_core::types::NodeId;
 
     #[test]
     fn a_map_is_replaced_only_by_a_newer_one() {

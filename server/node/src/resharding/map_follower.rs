@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use crate::bootstrap::Founders;
-use crate::driver::GroupError;
-use crate::membership::Configuration;
-use crate::shard::{ShardGroup, ShardMap, Shards};
-use crate::types::{GroupId, NodeId};
+use server_core::bootstrap::Founders;
+use server_core::membership::Configuration;
+use server_core::shard::{ShardGroup, ShardMap, Shards};
+use server_core::types::{GroupId, NodeId};
 
+use crate::driver::GroupError;
 use super::Shared;
 
 /// Interval at which the map is read.

@@ -10,11 +10,10 @@ use proto::admin::{
 };
 use proto::status::error_detail;
 use tonic::Status;
+use server_core::replica::MemberChange;
+use server_core::types::{GroupId, NodeId};
 
 use crate::driver::Administer;
-use crate::replica::MemberChange;
-use crate::types::{GroupId, NodeId};
-
 use super::group_client::{Failed, GroupClient};
 
 /// The pause between two attempts. Another change may have to complete first.

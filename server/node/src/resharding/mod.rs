@@ -60,14 +60,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::watch;
+use server_core::types::NodeId;
 
 use crate::driver::NodeHandle;
 use crate::leader_finder::LeaderFinder;
 use crate::transport::PeerConnections;
-use crate::types::NodeId;
-
 use self::group_client::GroupClient;
-
 pub use abort::AbortError;
 pub use add::{AddError, with_new_group};
 pub use coordinator::{StepError, change_map, current_map, step};

@@ -8,9 +8,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use crate::replica::MemberChange;
-use crate::shard::{Placement, REPLICAS_MAX, place};
-use crate::types::{GroupId, NodeId};
+use server_core::replica::MemberChange;
+use server_core::shard::{Placement, REPLICAS_MAX, place};
+use server_core::types::{GroupId, NodeId};
 
 use super::add::voters_and_addresses;
 use super::coordinator::{StepError, change_map, current_map, first_leader_elsewhere, leads};

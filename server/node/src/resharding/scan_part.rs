@@ -10,13 +10,12 @@ use bytes::Bytes;
 use prost::Message;
 use proto::kv::{self, ReadMode};
 use proto::raft::{GroupRefusal, group_reply, group_request};
+use server_core::command::MovedKey;
+use server_core::shard::Segment;
+use server_core::state_machine::{KeyRange, Page, Query, QueryReply};
+use server_core::types::{GroupId, NodeId};
 
-use crate::command::MovedKey;
 use crate::driver::{NodeError, NodeHandle};
-use crate::shard::Segment;
-use crate::state_machine::{KeyRange, Page, Query, QueryReply};
-use crate::types::{GroupId, NodeId};
-
 use super::Resharding;
 use super::group_client::{Failed, decode};
 

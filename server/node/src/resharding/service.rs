@@ -6,13 +6,12 @@ use proto::kv::ReadMode;
 use proto::raft::groups_server::{Groups, GroupsServer};
 use proto::raft::{GroupRefusal, GroupReply, GroupRequest, group_reply, group_request};
 use tonic::{Request, Response, Status};
+use server_core::command::{Command, LogCommand, ShardQuery};
+use server_core::replica::Rejection;
+use server_core::state_machine::{Query, QueryReply};
+use server_core::types::{GroupId, NodeId};
 
-use crate::command::{Command, LogCommand, ShardQuery};
 use crate::driver::{NodeError, NodeHandle};
-use crate::replica::Rejection;
-use crate::state_machine::{Query, QueryReply};
-use crate::types::{GroupId, NodeId};
-
 use super::scan_part::PartQuery;
 
 /// Size of a message, at most. A page is much smaller, unless its last key or session is large.

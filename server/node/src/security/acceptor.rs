@@ -23,7 +23,6 @@ use tokio_stream::{Stream, StreamExt as _};
 use tonic::transport::server::{Connected, TcpIncoming};
 
 use crate::metrics::{Metrics, Refused};
-
 use super::connection_limiter::{ConnectionHandle, ConnectionLimiter};
 use super::refusal_log::RefusalLog;
 use super::tls::ServerTls;

@@ -26,7 +26,6 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 use crate::metrics::{Metrics, Refused};
-
 use super::refusal_log::RefusalLog;
 
 /// Slots for peers, in addition to those for clients.

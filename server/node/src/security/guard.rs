@@ -6,7 +6,6 @@ use proto::kv::ErrorKind;
 use proto::kv::pipelined_request::Request;
 
 use crate::metrics::{Metrics, Refused};
-
 use super::refusal_log::RefusalLog;
 use super::rights::{Need, Route};
 use super::tokens::{Credential, Right, Secret, Tokens};

@@ -12,7 +12,6 @@ use tokio_rustls::rustls::{self, RootCertStore, ServerConfig};
 use tonic::transport::{Certificate, ClientTlsConfig, Identity};
 
 use crate::config::TlsFiles;
-
 use super::reload::Reload;
 
 /// A file for TLS cannot be used.

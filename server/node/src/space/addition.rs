@@ -7,9 +7,9 @@
 use std::time::Duration;
 
 use tokio::sync::watch;
+use server_core::command::{Command, LogCommand};
 
 use super::room::{Room, SpaceLimit};
-use crate::command::{Command, LogCommand};
 
 /// The facts that the core thread and the coordinator of one node share.
 #[derive(Debug, Default)]

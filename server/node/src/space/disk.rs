@@ -12,8 +12,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use std::{io, thread};
 
+use server_core::removal::ASIDE;
+
 use crate::metrics::Metrics;
-use crate::removal::ASIDE;
 
 /// Interval at which the free space is measured.
 const INTERVAL: Duration = Duration::from_millis(100);

@@ -6,10 +6,11 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use server_core::command::{Command, LogCommand, ShardStep, TxnStep};
+use server_core::replica::Rejection;
+use server_core::types::NodeId;
+
 use super::room::{Room, SpaceLimit};
-use crate::command::{Command, LogCommand, ShardStep, TxnStep};
-use crate::replica::Rejection;
-use crate::types::NodeId;
 
 /// The number of this node's measurements after which a write counts as measured everywhere.
 const SETTLING_MEASUREMENTS: usize = 3;
@@ -125,7 +126,7 @@ impl Ledger {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::{Delete, Put, Txn, TxnOperation};
+    use server_core::command::{Delete, Put, Txn, TxnOperation};
 
     const LIFETIME: Duration = Duration::from_secs(1);
     const FULL: Rejection = Rejection::AtLimit { limit: "disk-reserve-bytes", max: 9 };

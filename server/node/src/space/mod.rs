@@ -36,7 +36,6 @@ pub(crate) use ledger::{Ledger, adds_data};
 pub(crate) use report::Report;
 pub(crate) use room::{Room, SpaceLimit, disk_room, quota_room};
 pub(crate) use staging::FittingStaging;
-
 use crate::config::{ConfigError, ServerConfig, Storage};
 
 /// The smallest quota. Even an empty state has a size.

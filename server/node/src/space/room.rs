@@ -1,7 +1,8 @@
 //! The size of the writes that a node can still take.
 
+use server_core::state_machine::StateSize;
+
 use super::SpaceLimits;
-use crate::state_machine::StateSize;
 
 /// A write takes space three times until it is reclaimed: in the log, in the state, and in the
 /// reserve for compactions.

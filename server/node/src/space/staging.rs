@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use server_core::snapshot::{SnapshotError, SnapshotMeta, SnapshotSink, SnapshotStaging};
+
 use super::SpaceConfig;
-use crate::snapshot::{SnapshotError, SnapshotMeta, SnapshotSink, SnapshotStaging};
 
 /// A staging area that takes a snapshot only if half of the disk's reserve stays free. The leader
 /// offers it again later.
@@ -35,10 +36,10 @@ impl SnapshotStaging for FittingStaging {
 #[cfg(all(test, feature = "rocksdb"))]
 mod tests {
     use super::*;
-    use crate::log_store::LogPosition;
-    use crate::snapshot::{DirectoryOptions, GroupDirectory, SnapshotFile, SnapshotLimits};
     use crate::space::{Disk, SpaceLimits};
-    use crate::types::{LogIndex, Term};
+    use server_core::log_store::LogPosition;
+    use server_core::snapshot::{DirectoryOptions, GroupDirectory, SnapshotFile, SnapshotLimits};
+    use server_core::types::{LogIndex, Term};
 
     #[test]
     fn a_snapshot_that_would_use_up_the_reserve_is_refused() {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
 
-use crate::types::NodeId;
+use server_core::types::NodeId;
 
 /// The addresses of one node for clients, `host:port`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -2,9 +2,8 @@
 
 use prost::Message as _;
 use proto::raft::SnapshotOffer;
-
-use crate::snapshot::SnapshotLimits;
-use crate::types::NodeId;
+use server_core::snapshot::SnapshotLimits;
+use server_core::types::NodeId;
 
 use super::message::read_message;
 use super::snapshot_offer::read_offer;

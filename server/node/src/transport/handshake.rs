@@ -6,13 +6,12 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use proto::raft::{Handshake, Standing as WireStanding};
 use tonic::Status;
+use server_core::bootstrap::{Direction, Founders, Greeting, MeetError, NotAdmitted, Standing};
+use server_core::types::NodeId;
 
-use crate::bootstrap::{Direction, Founders, Greeting, MeetError, NotAdmitted, Standing};
 use crate::config::Mode;
 use crate::metrics::{Metrics, Refused};
 use crate::security::{ConnectionHandle, RefusalLog};
-use crate::types::NodeId;
-
 use super::PEER_FORMAT;
 use super::directory::{Advertised, Directory};
 use super::meet_header::MeetHeader;

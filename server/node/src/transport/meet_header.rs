@@ -11,8 +11,7 @@ use std::collections::BTreeMap;
 
 use prost::Message;
 use tonic::metadata::{MetadataMap, MetadataValue};
-
-use crate::cluster_id::ClusterId;
+use server_core::cluster_id::ClusterId;
 
 const NAME: &str = "breakwater-meet-bin";
 

@@ -2,9 +2,8 @@
 
 use protobuf::Message as _;
 use raft::eraftpb;
-
-use crate::log_store::fails_checksum;
-use crate::types::NodeId;
+use server_core::log_store::fails_checksum;
+use server_core::types::NodeId;
 
 /// Decodes a message, and checks its sender, receiver and entries. The error says what is wrong.
 pub(super) fn read_message(
@@ -26,8 +25,8 @@ pub(super) fn read_message(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log_store::{LogPosition, context_with_checksum};
-    use crate::types::{LogIndex, Term};
+    use server_core::log_store::{LogPosition, context_with_checksum};
+    use server_core::types::{LogIndex, Term};
 
     #[test]
     fn a_message_is_taken_from_its_sender_only() {

@@ -6,7 +6,7 @@
 //!
 //! Each node opens one stream to each peer and sends on it. It receives messages on the streams
 //! that the peers opened. Before that the two nodes exchange handshakes, and store each other's
-//! incarnation if necessary (see [`crate::bootstrap`]). Forwarded requests of clients use the same
+//! incarnation if necessary (see [`server_core::bootstrap`]). Forwarded requests of clients use the same
 //! connection.
 //!
 //! ```text

@@ -13,13 +13,12 @@ use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
+use server_core::bootstrap::{Direction, NotAdmitted};
+use server_core::types::{GroupId, NodeId};
 
 use super::stored_addresses::to_pass_on;
-use crate::bootstrap::{Direction, NotAdmitted};
 use crate::driver::message_bytes;
 use crate::metrics::PeerMetrics;
-use crate::types::{GroupId, NodeId};
-
 use super::credentials::PeerCredentials;
 use super::handshake::{Introduction, greeting};
 use super::meet_header::MeetHeader;

@@ -9,13 +9,12 @@ use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
+use server_core::bootstrap::Founders;
+use server_core::types::{GroupId, NodeId};
 
 use super::stored_addresses::StoredAddresses;
-use crate::bootstrap::Founders;
 use crate::driver::{OutgoingSnapshot, PeerSender, SentSnapshot};
 use crate::metrics::Metrics;
-use crate::types::{GroupId, NodeId};
-
 use super::credentials::PeerCredentials;
 use super::handshake::Introduction;
 use super::meet_header::MeetHeader;

@@ -7,13 +7,12 @@ use proto::raft::peer_server::{Peer, PeerServer};
 use proto::raft::{Batch, Frame, Handshake, SnapshotFrame, StreamEnd, frame};
 use tokio::sync::watch;
 use tonic::{Request, Response, Status, Streaming};
+use server_core::bootstrap::{Greeting, Standing};
+use server_core::types::GroupId;
 
-use crate::bootstrap::{Greeting, Standing};
 use crate::driver::NodeHandle;
 use crate::layers::{Layers, NoLayers};
 use crate::security::ConnectionHandle;
-use crate::types::GroupId;
-
 use super::FRAME_BYTES_MAX;
 use super::handshake::{HandshakeVerifier, PeerServiceConfig};
 use super::meet_header::MeetHeader;

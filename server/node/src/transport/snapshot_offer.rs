@@ -4,11 +4,10 @@ use prost::Message as _;
 use proto::raft::{SnapshotOffer, SnapshotPosition};
 use protobuf::Message as _;
 use raft::eraftpb;
-
-use crate::log_store::LogPosition;
-use crate::membership::Configuration;
-use crate::snapshot::{FilePosition, SnapshotFile, SnapshotMeta};
-use crate::types::{GroupId, LogIndex, NodeId, Term};
+use server_core::log_store::LogPosition;
+use server_core::membership::Configuration;
+use server_core::snapshot::{FilePosition, SnapshotFile, SnapshotMeta};
+use server_core::types::{GroupId, LogIndex, NodeId, Term};
 
 use super::message::read_message;
 

@@ -9,13 +9,12 @@ use raft::eraftpb;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
+use server_core::snapshot::{FilePosition, ReceivedSnapshot, SnapshotError, SnapshotSink};
+use server_core::snapshot::{SnapshotMeta, SnapshotStaging};
+use server_core::types::{GroupId, NodeId};
 
 use crate::driver::NodeHandle;
 use crate::security::ConnectionHandle;
-use crate::snapshot::{FilePosition, ReceivedSnapshot, SnapshotError, SnapshotSink};
-use crate::snapshot::{SnapshotMeta, SnapshotStaging};
-use crate::types::{GroupId, NodeId};
-
 use super::handshake::HandshakeVerifier;
 use super::meet_header::MeetHeader;
 use super::snapshot_offer::{CHUNK_BYTES_MAX, read_offer, to_wire};

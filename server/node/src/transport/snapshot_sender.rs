@@ -13,9 +13,8 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Endpoint;
 use tonic::{Request, Streaming};
-
-use crate::snapshot::{FilePosition, SnapshotMeta};
-use crate::types::{GroupId, NodeId};
+use server_core::snapshot::{FilePosition, SnapshotMeta};
+use server_core::types::{GroupId, NodeId};
 
 use super::credentials::PeerCredentials;
 use super::handshake::Introduction;

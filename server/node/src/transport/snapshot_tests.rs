@@ -16,22 +16,22 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::Endpoint;
 use tonic::{Code, Request, Response, Status, Streaming};
+use server_core::bootstrap::{Founders, FoundersRecord, Standing};
+use server_core::command::Versioned;
+use server_core::log_store::LogPosition;
+use server_core::membership::Configuration;
+use server_core::snapshot::{
+    DirectoryOptions, GroupDirectory, MemorySnapshot, MemoryStaging, ReceivedSnapshot,
+    SnapshotLimits, SnapshotMeta, SnapshotSource, SnapshotStaging,
+};
+use server_core::types::{GroupId, LogIndex, NodeId, Term};
 
 use super::handshake::HandshakeVerifier;
 use super::meet_header::MeetHeader;
 use super::snapshot_offer::{CHUNK_BYTES_MAX, offer};
 use super::snapshot_receiver::{SnapshotAnswers, SnapshotReceiver};
 use super::*;
-use crate::bootstrap::{Founders, FoundersRecord, Standing};
-use crate::command::Versioned;
 use crate::config::Mode;
-use crate::log_store::LogPosition;
-use crate::membership::Configuration;
-use crate::snapshot::{
-    DirectoryOptions, GroupDirectory, MemorySnapshot, MemoryStaging, ReceivedSnapshot,
-    SnapshotLimits, SnapshotMeta, SnapshotSource, SnapshotStaging,
-};
-use crate::types::{GroupId, LogIndex, NodeId, Term};
 
 const DEADLINE: Duration = Duration::from_secs(20);
 const GROUP: GroupId = GroupId(3);
@@ -330,7 +330,7 @@ async fn a_snapshot_that_cannot_be_taken_now_is_offered_again_and_not_sent_again
     let mut to = to;
     to.install(received, |new| {
         assert_eq!(std::fs::read(new.join("0.sst")).unwrap(), vec![7; 5000]);
-        Ok::<(), crate::snapshot::SnapshotError>(())
+        Ok::<(), server_core::snapshot::SnapshotError>(())
     })
     .unwrap()
     .1
@@ -393,7 +393,7 @@ impl SnapshotSource for Liar {
         self.0.configuration()
     }
 
-    fn describe(&self) -> Result<Arc<SnapshotMeta>, crate::snapshot::SnapshotError> {
+    fn describe(&self) -> Result<Arc<SnapshotMeta>, server_core::snapshot::SnapshotError> {
         let mut meta = (*self.0.describe()?).clone();
         meta.files[0].crc32c ^= 1;
         Ok(Arc::new(meta))
@@ -401,9 +401,9 @@ impl SnapshotSource for Liar {
 
     fn read(
         &self,
-        at: crate::snapshot::FilePosition,
+        at: server_core::snapshot::FilePosition,
         length: usize,
-    ) -> Result<bytes::Bytes, crate::snapshot::SnapshotError> {
+    ) -> Result<bytes::Bytes, server_core::snapshot::SnapshotError> {
         self.0.read(at, length)
     }
 }

@@ -12,8 +12,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use tokio::sync::watch;
-
-use crate::types::NodeId;
+use server_core::types::NodeId;
 
 /// A further old address replaces the oldest.
 const OLD_MAX: usize = 1_024;

@@ -6,9 +6,8 @@ use std::time::Duration;
 use raft::eraftpb;
 use tokio::task::JoinError;
 use tonic::{Code, Status};
-
-use crate::snapshot::{SnapshotError, SnapshotSource};
-use crate::types::{GroupId, NodeId};
+use server_core::snapshot::{SnapshotError, SnapshotSource};
+use server_core::types::{GroupId, NodeId};
 
 /// Options for sending snapshots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use runner::failure::Signature;
+use runner::failure::{FaultsAndSettings, Trigger};
+
 use super::*;
-use crate::failure::Signature;
-use crate::failure::{FaultsAndSettings, Trigger};
 use crate::outcome::{Explanation, FailureId};
 
 /// A campaign whose runs had these faults and failures. Experiments have shown that each of the first

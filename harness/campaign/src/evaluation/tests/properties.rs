@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use runner::failure::{FaultsAndSettings, Signature, Trigger};
 
 use super::*;
 use crate::acceptance::EntrySignatures;
-use crate::failure::{FaultsAndSettings, Signature, Trigger};
 use crate::outcome::{Explanation, FailureId};
 
 const SEEDS: u64 = 300;

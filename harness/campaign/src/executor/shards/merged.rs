@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 
 use platform::output;
 use report::exit_code::Tally;
+use runner::run::records::own_files;
+use runner::run::sealed_world::kept_files;
 use serde::{Deserialize, Serialize};
 
 use super::ShardRecord;
@@ -12,8 +14,6 @@ use crate::executor::disk_space::spare_bytes;
 use crate::executor::file_tree::{copy_file, create_folder, files_below, is_below, remove_folder};
 use crate::executor::folder::RUNS;
 use crate::executor::node_data;
-use crate::run::records::own_files;
-use crate::run::sealed_world::kept_files;
 
 /// The file in a merged campaign that holds a copy of [`Merged`], which is quicker to read than the
 /// whole record.
@@ -140,11 +140,7 @@ pub struct Merged {
 
 impl Merged {
     /// Calls `read` with the folder of `part`. A shard that cannot be read becomes a problem.
-    pub fn read<T>(
-        &mut self,
-        part: &Part,
-        read: fn(&Path) -> anyhow::Result<T>,
-    ) -> Option<T> {
+    pub fn read<T>(&mut self, part: &Part, read: fn(&Path) -> anyhow::Result<T>) -> Option<T> {
         let note = |error| self.problems.push(format!("{} cannot be read: {error}", part.name()));
         read(&part.folder).map_err(note).ok()
     }

@@ -22,8 +22,8 @@ use serde::{Deserialize, Serialize};
 
 pub use self::failed_start::FailedStart;
 pub use self::merged::{MERGED, Merged, MergedCampaign, Part};
+pub(crate) use self::record::ShardRun;
 pub use self::record::{SHARD, ShardRecord};
-pub(crate) use self::record::{ShardRun};
 
 /// Maximum number of shards of one campaign.
 const COUNT_MAX: u16 = 10_000;

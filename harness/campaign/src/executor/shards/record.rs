@@ -6,16 +6,15 @@ use std::time::{Duration, Instant};
 
 use report::exit_code::Tally;
 use report::files;
+use runner::run::records::own_files;
 use serde::{Deserialize, Serialize};
 use systems::Adapter;
 
 use super::Shard;
-use crate::executor::file_tree::is_below;
-
 use crate::executor::child_runs::ChildRuns;
+use crate::executor::file_tree::is_below;
 use crate::executor::folder::CampaignFolder;
 use crate::executor::folder::CampaignFolders;
-use crate::run::records::own_files;
 
 pub const SHARD: &str = "shard.json";
 const FORMAT: u32 = 1;
@@ -47,13 +46,8 @@ pub struct ShardRecord {
 }
 
 impl ShardRecord {
-    pub fn new(
-        group: &str,
-        shard: Shard,
-        plan: String,
-        system: Option<&Adapter>,
-    ) -> ShardRecord {
-        let mut versions = vec![crate::host::version()];
+    pub fn new(group: &str, shard: Shard, plan: String, system: Option<&Adapter>) -> ShardRecord {
+        let mut versions = vec![runner::host::version()];
         versions.extend(
             system.and_then(|system| system.version().ok()).filter(|version| !version.is_empty()),
         );
@@ -63,7 +57,7 @@ impl ShardRecord {
             group: group.to_owned(),
             system: system.map(Adapter::name).unwrap_or_default().to_owned(),
             shard,
-            id: crate::run::random_seed(),
+            id: runner::run::spec::random_seed(),
             version: versions.join(", "),
             plan,
             folder: PathBuf::new(),

@@ -17,10 +17,9 @@ use std::time::Duration;
 use nemesis::fault::ClusterShape;
 use nemesis::plan::{LEAD_IN, MARGIN};
 use nemesis::sequence::EPISODE_GAP;
-
-use crate::run::spec::SpareClients;
-use crate::run::{RunSpec, World, combined};
-use crate::scenario::{self, Setting, Step, with_steps_before};
+use runner::run::spec::SpareClients;
+use runner::run::{RunSpec, World, combined};
+use runner::scenario::{self, Setting, Step, with_steps_before};
 
 /// The fault-free time that a packed run has around its steps.
 struct Padding {

@@ -1,5 +1,6 @@
+use runner::scenario::StepSeed;
+
 use super::*;
-use crate::scenario::StepSeed;
 
 /// Fails if all of these kinds of fault are present, and at least three nodes.
 struct NeedsKinds {

@@ -18,19 +18,19 @@ use std::path::{Path, PathBuf};
 
 use nemesis::FaultClass;
 use report::checklist::COMPLETE;
+use runner::failure::{
+    CRASH, Evidence, Failure, FaultEffects, FaultsAndSettings, START, Signature, Trigger,
+};
+use runner::run::RunSpec;
+use runner::run::detection;
+use runner::run::detection::evidence;
+use runner::run::prepare::fit::refusal;
 
-pub use self::variations::{ExperimentSpace};
-pub(crate) use self::variations::{in_real_world};
+pub use self::variations::ExperimentSpace;
+pub(crate) use self::variations::in_real_world;
 use self::variations::{RunVariant, Variations};
 use crate::acceptance::Accepted;
 use crate::explain::oracle::{Oracle, OracleAnswer};
-use crate::failure::{
-    CRASH, Evidence, Failure, FaultEffects, FaultsAndSettings, START, Signature, Trigger,
-};
-use crate::run::RunSpec;
-use crate::run::detection;
-use crate::run::detection::evidence;
-use crate::run::prepare::fit::refusal;
 
 /// Number of seeds with which a variant is tried before it counts as passing.
 const TRIES: usize = 3;
@@ -306,7 +306,7 @@ impl Isolation {
 /// fails this test, the system probably cannot be simulated.
 fn has_system_worked(run: &Evidence) -> bool {
     let is_fatal =
-        |check: &str| [crate::failure::HARNESS, crate::failure::USAGE, START].contains(&check);
+        |check: &str| [runner::failure::HARNESS, runner::failure::USAGE, START].contains(&check);
     run.failures.iter().all(Signature::allows_experiments)
         && !run.inconclusive.iter().any(|gap| is_fatal(&gap.check))
 }

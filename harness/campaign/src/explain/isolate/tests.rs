@@ -1,6 +1,7 @@
+use runner::failure::{InconclusiveCheck, InconclusiveKind, Signature};
+use runner::scenario::Step;
+
 use super::*;
-use crate::failure::{InconclusiveCheck, InconclusiveKind, Signature};
-use crate::scenario::Step;
 
 const DESCRIPTION: &str = "format = 2\nworkloads = ['register']\n[node]\nstart = ['true']\n\
     [client]\nrun = ['true']\n[settings.sync]\nabout = ''\nvalues = ['off', 'batch', 'on']\n";

@@ -12,16 +12,16 @@ use nemesis::spec::Target;
 use platform::disk::DiskModel;
 use record::FaultRecord;
 use report::recorded_run;
+use runner::failure::{Failure, FaultsAndSettings, is_limit};
+use runner::run::detection::evidence::{SYSTEM_OPTIONS, unusual_options, usual_options};
+use runner::run::prepare::fit::missing_fault;
+use runner::run::prepare::moved;
+use runner::run::{RunSpec, World};
+use runner::scenario::{self, BegunStep, Scenario, Step};
 use systems::Adapter;
 
 use crate::explain::candidates::{FailingPlan, FailureHints, SuspectStep, possible_steps};
 use crate::explain::kept_test::{begun_steps, faults_of};
-use crate::failure::{Failure, FaultsAndSettings, is_limit};
-use crate::run::detection::evidence::{SYSTEM_OPTIONS, unusual_options, usual_options};
-use crate::run::prepare::fit::missing_fault;
-use crate::run::prepare::moved;
-use crate::run::{RunSpec, World};
-use crate::scenario::{self, BegunStep, Scenario, Step};
 
 /// Minimum length of a pause or partition that replaces a restart, because a restart itself takes
 /// time.

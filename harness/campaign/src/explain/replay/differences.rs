@@ -3,7 +3,6 @@
 use nemesis::record::FaultRecord;
 use report::figures::{Figures, Scope};
 use report::results::Results;
-
 use report::words;
 use workloads::checker::Verdict;
 

@@ -15,17 +15,17 @@ use clap::Args;
 use platform::output;
 use report::exit_code::{Exit, Tally};
 use report::recorded_run;
+use runner::failure::FaultEffects;
+use runner::run::detection::evidence;
+use runner::run::records::recorded_images;
+use runner::run::sealed_world::repetition::{self, Maker};
 
 use self::differences::{RunOutcome, differences};
 use super::rerun::{self, RerunOptions};
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::pool::{Pool, Request, cancel_signal};
 use crate::explain::oracle::{Oracle, OracleAnswer};
-use crate::failure::FaultEffects;
 use crate::grouping;
-use crate::run::detection::evidence;
-use crate::run::records::recorded_images;
-use crate::run::sealed_world::repetition::{self, Maker};
 
 /// Options of `replay`.
 #[derive(Debug, Args)]
@@ -74,7 +74,8 @@ pub fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> anyhow::Re
         repetition::warn_of_changes(&spec.run, description);
     }
 
-    let lead = grouping::group_failures(crate::run::detection::read(&spec.run)).into_iter().take(1);
+    let lead =
+        grouping::group_failures(runner::run::detection::read(&spec.run)).into_iter().take(1);
     let oracle =
         Oracle::new(lead.map(|group| group.lead.signature).collect(), FaultEffects::Required);
     let mut answers = Vec::new();

@@ -24,13 +24,18 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use clap::Args;
-
 use record::program;
 use report::exit_code::Tally;
 use report::recorded_run;
-
+use runner::failure::{FaultEffects, FaultsAndSettings, Signature};
+use runner::run::RunSpec;
+use runner::run::command_line;
+use runner::run::detection;
+use runner::run::records::own_files;
+use runner::run::sealed_world::kept_files;
+use runner::scenario::Rate;
+use runner::usage::{BadUsage, duration, with_defaults};
 use serde::{Deserialize, Serialize};
-
 use workloads::plural::counted;
 
 use self::runner::{CandidateRunner, Reproduction, ShrinkLimits, StopReason};
@@ -41,15 +46,7 @@ use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::FolderLock;
 use crate::explain::kept_test::{self, KeptTest};
 use crate::explain::oracle::Oracle;
-use crate::failure::{FaultEffects, FaultsAndSettings, Signature};
 use crate::grouping;
-use crate::run::RunSpec;
-use crate::run::detection;
-use crate::run::process::command_line;
-use crate::run::records::own_files;
-use crate::run::sealed_world::kept_files;
-use crate::scenario::Rate;
-use crate::usage::{BadUsage, duration, with_defaults};
 
 /// Share of the budget that is reserved for measuring how often the result fails.
 const MEASURING_SHARE: f64 = 0.15;
@@ -257,11 +254,7 @@ pub(crate) fn shrink_finding(
 }
 
 /// Shrinks a run, and writes the result.
-pub fn shrink(
-    runs: &ChildRuns,
-    spec: &ShrinkSpec,
-    progress: Verbosity,
-) -> anyhow::Result<Shrunk> {
+pub fn shrink(runs: &ChildRuns, spec: &ShrinkSpec, progress: Verbosity) -> anyhow::Result<Shrunk> {
     let deadline = Instant::now() + spec.budget;
     let accepted = rerun::accepted(&spec.run)?;
     let failures = grouping::first_group(&spec.run, &accepted)?

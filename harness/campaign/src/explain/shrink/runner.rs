@@ -6,6 +6,9 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use report::exit_code::Exit;
+use runner::failure::FaultsAndSettings;
+use runner::run::RunSpec;
+use runner::scenario::Step;
 
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::jobs::expected;
@@ -13,9 +16,6 @@ use crate::executor::pool::{Pool, Request, cancel_signal};
 use crate::explain::Verbosity;
 use crate::explain::candidates::{CandidateTest, FailureHints, minimise};
 use crate::explain::oracle::{Oracle, OracleAnswer};
-use crate::failure::FaultsAndSettings;
-use crate::run::RunSpec;
-use crate::scenario::Step;
 
 /// The reason that is recorded for a candidate whose options the harness refuses as bad usage.
 const REFUSED: &str = "the run was refused";

@@ -17,28 +17,24 @@ use record::program;
 use report::files;
 use report::recorded_run::{self, RecordedRun};
 use report::trace::{self, Trace};
+use runner::failure::FaultEffects;
+use runner::run::RunSpec;
+use runner::run::records::own_files::{self, claim};
+use runner::run::sealed_world;
+use runner::run::spec::observation::Observation;
+use runner::scenario::triggered_at;
 use sealed::events::{Observed, PACKETS};
 
 use self::panels::WithoutLast;
+pub use self::panels::row;
+pub(crate) use self::panels::{Moment, NO_RETURN, call_row, function_names};
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::FolderLock;
 use crate::executor::pool::{ChildRun, Pool, Request};
-use crate::failure::FaultEffects;
-use crate::run::RunSpec;
-use crate::run::records::own_files::{self, claim};
-use crate::run::sealed_world::{self, Observation};
-use crate::scenario::triggered_at;
-
-pub use self::panels::{row};
-pub(crate) use self::panels::{Moment, NO_RETURN, call_row, function_names};
 
 /// Replays a sealed run, and adds its trace to its report. `asked` are further moments to draw. None if
 /// the user stopped the command.
-pub fn trace(
-    runs: &ChildRuns,
-    folder: &Path,
-    asked: &[Duration],
-) -> anyhow::Result<Option<Trace>> {
+pub fn trace(runs: &ChildRuns, folder: &Path, asked: &[Duration]) -> anyhow::Result<Option<Trace>> {
     let contrast = Trace::read(folder).and_then(|earlier| earlier.contrast);
     let asked =
         asked.iter().map(|at| Moment { time: at.as_nanos() as u64, title: "The requested moment" });

@@ -9,12 +9,12 @@ use report::recorded_run::RecordedRun;
 use report::results::Results;
 use report::trace::{Panel, Row, RowKind, Strike, Trace};
 use report::words::{self, moment};
+use runner::run::logs::node_logs;
 use sealed::events::{Call, Event, Kind, Message, Observed};
 use sealed::functions;
 use workloads::checker::CounterexampleOperation;
 
 use super::losses::losses;
-use crate::run::logs::node_logs;
 
 /// A time of the run, and its meaning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -11,6 +11,10 @@ use record::program;
 use report::recorded_run::RecordedRun;
 use report::trace::Contrast;
 use report::words;
+use runner::run::RunSpec;
+use runner::run::records::own_files;
+use runner::run::sealed_world;
+use runner::run::spec::observation::Observation;
 use systems::seed::stream;
 
 use super::bisect::{Bounds, bisect};
@@ -18,9 +22,6 @@ use super::{FOLDER, contrast};
 use crate::executor::pool::{ChildRun, Pool, Request};
 use crate::explain::oracle::{Oracle, OracleAnswer};
 use crate::explain::{Verbosity, trace};
-use crate::run::RunSpec;
-use crate::run::records::own_files;
-use crate::run::sealed_world::{self, Observation};
 
 /// One future of a moment.
 struct Future {

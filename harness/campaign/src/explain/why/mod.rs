@@ -32,6 +32,10 @@ use report::exit_code::Tally;
 use report::recorded_run::{self, RecordedRun};
 use report::trace::{Contrast, Trace};
 use report::{files, node_log, words};
+use runner::failure::{FaultEffects, Signature};
+use runner::run::records::own_files;
+use runner::run::sealed_world::{self, repetition};
+use runner::usage::{BadUsage, duration, with_defaults};
 use serde::{Deserialize, Serialize};
 
 use self::bisect::Bounds;
@@ -43,11 +47,7 @@ use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::FolderLock;
 use crate::executor::pool::{Pool, Request};
 use crate::explain::oracle::Oracle;
-use crate::failure::{FaultEffects, Signature};
 use crate::grouping;
-use crate::run::records::own_files;
-use crate::run::sealed_world::{self, repetition};
-use crate::usage::{BadUsage, duration, with_defaults};
 
 /// The folder with all futures, in that of the run.
 const FOLDER: &str = "why";
@@ -114,11 +114,7 @@ impl Explained {
 }
 
 /// Finds the moment, and writes the events around it to `why.txt`.
-pub fn why(
-    runs: &ChildRuns,
-    spec: &WhySpec,
-    progress: Verbosity,
-) -> anyhow::Result<Explained> {
+pub fn why(runs: &ChildRuns, spec: &WhySpec, progress: Verbosity) -> anyhow::Result<Explained> {
     let deadline = Instant::now() + spec.budget;
     let rerun = spec.rerun.open(&spec.run)?;
     sealed_world::check_run(&spec.run, &rerun.info)?;

@@ -10,12 +10,12 @@ use report::log_text::log_text;
 use report::node_log::{self, Level, LineKind, LogLine};
 use report::recorded_run::RecordedRun;
 use report::words;
+use runner::failure::{CRASH, Failure};
+use runner::run::logs::node_logs;
 use workloads::history::{Event, EventKind};
 
 use super::service_clues;
-use crate::failure::{CRASH, Failure};
 use crate::outcome::UsualLines;
-use crate::run::logs::node_logs;
 
 /// Maximum number of distinct lines to show from the end of a node's log.
 const LAST_MAX: usize = 6;

@@ -28,7 +28,7 @@ pub(super) fn render(report: &BugReport<'_>) -> String {
         }
         (reproduction(report))
     };
-    page(&report.title(), body, &format!("Breakwater {}", crate::host::version()))
+    page(&report.title(), body, &format!("Breakwater {}", runner::host::version()))
 }
 
 fn first_screen(report: &BugReport<'_>) -> Markup {

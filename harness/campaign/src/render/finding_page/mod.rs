@@ -16,21 +16,21 @@ use report::recorded_run::RecordedRun;
 use report::results::{Results, RunInfo};
 use report::trace::{Row, Trace};
 use report::{disk_losses, files, recorded_run, words};
+use runner::failure::{Failure, START};
+use runner::run::command_line;
+use runner::run::detection;
+use runner::run::records::own_files::{self, claim};
+use runner::run::records::recorded_images;
+use runner::run::spec::DEFAULT_SYSTEM;
+use runner::scenario::{Identity, Scenario};
 
 use self::clues::FailureContext;
 use crate::acceptance::EntrySignatures;
 use crate::evaluation::released::FindingJson;
 use crate::evaluation::{Campaign, Evaluation, FailureAge, finding_file};
 use crate::explain::kept_test::{self, KeptTest};
-use crate::failure::{Failure, START};
 use crate::grouping::Finding;
 use crate::outcome::{RunFailure, ShrinkStage, UsualLines};
-use crate::run::detection;
-use crate::run::prepare::subject::DEFAULT_SYSTEM;
-use crate::run::process::command_line;
-use crate::run::records::own_files::{self, claim};
-use crate::run::records::recorded_images;
-use crate::scenario::{Identity, Scenario};
 
 const EXTENSIONS: [&str; 3] = ["html", "md", "toml"];
 /// The options of a run that change the system under test, and are therefore listed on the page.
@@ -293,7 +293,7 @@ impl BugReport<'_> {
             },
             PageFact {
                 name: "Found by",
-                value: format!("Breakwater {}, after {after}", crate::host::version()),
+                value: format!("Breakwater {}, after {after}", runner::host::version()),
             },
         ]);
         let version = run.as_ref().map(|run| version(&run.recorded.info));

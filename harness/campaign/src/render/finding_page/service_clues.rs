@@ -12,9 +12,9 @@ use report::assertions::Assertions;
 use report::node_log::{self, Level, LogLine};
 use report::recorded_run::RecordedRun;
 use report::{commands, words};
+use runner::failure::Failure;
 
 use super::clues::Excerpt;
-use crate::failure::Failure;
 
 const OUTPUT_LINES_MAX: usize = 15;
 /// Maximum number of distinct unusual log lines to show per service.

@@ -4,8 +4,7 @@ use std::ops::Range;
 
 use report::numbers::FaultWindow;
 use report::words;
-
-use crate::failure::Failure;
+use runner::failure::Failure;
 
 /// Maximum number of operations in a timeline. A larger counterexample is not drawn.
 const OPERATIONS_MAX: usize = 12;

@@ -7,13 +7,13 @@ use nemesis::fault::Fault;
 use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
+use runner::scenario::Step;
 use sealed::events::Kind;
 use sealed::triggers::{Effect, Scope, Trigger};
 
 use super::catch_up;
 use super::episode::{Cluster, Episode, MOMENT, for_power_loss, millis, step};
 use super::faults::{COMMAND, Choice, Menu, OUTAGES, SNAPSHOT};
-use crate::scenario::Step;
 use crate::search::measured::FAILOVER_MIN;
 
 /// Most faults of an episode.

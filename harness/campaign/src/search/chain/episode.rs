@@ -8,13 +8,13 @@ use nemesis::fault::{ClusterShape, Fault, fault_kind};
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
+use runner::run::RunSpec;
+use runner::scenario::{self, Setting, Step};
 use sealed::events::Kind;
 use sealed::triggers::{Effect, Scope, Trigger};
 
 use super::faults::{COMMAND, Choice};
 use super::{Attempt, Outline};
-use crate::run::RunSpec;
-use crate::scenario::{self, Setting, Step};
 use crate::search::measured::FAILOVER_MIN;
 use crate::search::sites::Sites;
 use crate::search::switches::Switches;

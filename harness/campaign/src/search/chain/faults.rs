@@ -4,9 +4,9 @@ use nemesis::FaultClass;
 use nemesis::fault::ClusterShape;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
+use runner::scenario::Step;
 
 use super::episode::Cluster;
-use crate::scenario::Step;
 use crate::search::switches::{Chooser, Kind, Offer, Switch, Switches};
 
 pub(super) const COMMAND: &str = "command";

@@ -27,6 +27,9 @@ use std::time::Duration;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use report::figures::Limit;
+use runner::run::prepare::resolved::ENDING_LEAD;
+use runner::run::spec::Ending;
+use runner::scenario::Step;
 
 use self::episode::{Cluster, Episode, MOMENT, millis, step};
 use self::faults::{Choice, Menu};
@@ -35,9 +38,6 @@ use super::sites::{Cause, Opening, Site, Sites, Timing, Window};
 use super::space::Space;
 use super::switches::Chooser;
 use crate::outcome::GeneratedCase;
-use crate::run::prepare::resolved::ENDING_LEAD;
-use crate::run::spec::Ending;
-use crate::scenario::Step;
 
 /// Time before the first episode, in which the workloads write something that can be lost.
 const START: Duration = Duration::from_millis(900);

@@ -22,11 +22,11 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
+use runner::scenario::Step;
 use sealed::events::Kind;
 use sealed::triggers::{Effect, Scope, Trigger, Whose};
 
 use super::episode::{Cluster, Episode, for_power_loss, step};
-use crate::scenario::Step;
 use crate::search::plan::Technique;
 
 const LENGTH: f64 = 12.0;

@@ -3,12 +3,12 @@ use std::path::Path;
 use nemesis::fault::ClusterShape;
 use rand_chacha::rand_core::SeedableRng;
 use report::results::{NodeRole, RoleSample};
+use runner::run::prepare::subject::Subject;
+use runner::run::{RunSpec, World};
+use runner::scenario::{self, BegunStep, Setting};
 use sealed::events::{Event, Kind, Observed};
 
 use super::*;
-use crate::run::prepare::subject::Subject;
-use crate::run::{RunSpec, World};
-use crate::scenario::{self, BegunStep, Setting};
 use crate::search::function_coverage::FunctionCoverage;
 use crate::search::sites::Source;
 

@@ -5,12 +5,12 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
+use runner::scenario::Step;
 use sealed::events::Kind;
 use sealed::triggers::{Effect, Scope, Trigger, Whose};
 
 use super::Attempt;
 use super::episode::{Cluster, Episode, MOMENT, for_power_loss, millis, step};
-use crate::scenario::Step;
 use crate::search::sites::{Cause, Opening, Site, Sites, Window};
 
 /// A fault at a site. One that stands twice in a list is drawn twice as often.

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use runner::run::combined;
+use runner::scenario::Step;
 use serde::{Deserialize, Serialize};
 
 use crate::outcome::GeneratedCase;
-use crate::run::combined;
-use crate::scenario::Step;
 use crate::search::chain::faults::OUTAGES;
 
 /// The kinds of fault that are commands of an operator.

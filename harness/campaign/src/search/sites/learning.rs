@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use platform::NodeId;
 use report::results::RoleSample;
+use runner::run::combined;
+use runner::run::prepare::resolved::ENDING_LEAD;
+use runner::scenario::{BegunStep, Step};
 use sealed::events::{self, Call, Event, Kind, Observed};
 
 use super::cause::{COMMANDS, SHORT};
 use super::{Cause, SITES_MAX, Site, Sites, Timing, key};
 use crate::outcome::GeneratedCase;
-use crate::run::combined;
-use crate::run::prepare::resolved::ENDING_LEAD;
-use crate::scenario::{BegunStep, Step};
 use crate::search::behaviour::WOULD_ACT;
 use crate::search::function_coverage::FunctionCoverage;
 

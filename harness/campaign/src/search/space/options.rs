@@ -2,14 +2,14 @@
 
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
+use runner::failure::FaultsAndSettings;
+use runner::run::RunSpec;
+use runner::usage::BadUsage;
 
 use super::{FEW_NODES, Options, Space, TIME_LIMIT, applied};
 use crate::explain::isolate::ExperimentSpace;
-use crate::failure::FaultsAndSettings;
 use crate::outcome::GeneratedCase;
-use crate::run::RunSpec;
 use crate::search::switches::{Chooser, Kind, Offer, Pairs, Switches};
-use crate::usage::BadUsage;
 
 /// Most combinations of options and settings that are drawn until the description accepts one.
 const ATTEMPTS_MAX: usize = 200;

@@ -2,10 +2,11 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
+use runner::run::combined;
+use runner::run::prepare::fit::refusal;
+use runner::run::prepare::subject::Subject;
+
 use super::*;
-use crate::run::combined;
-use crate::run::prepare::fit::refusal;
-use crate::run::prepare::subject::Subject;
 use crate::search::corpus::REACHED;
 use crate::search::places::Places;
 use crate::search::plan::Common;
@@ -282,7 +283,7 @@ fn the_first_runs_have_one_ordinary_kind_of_fault_each_and_file_damage_comes_las
     let jobs = jobs(described(&mine(""), "").unwrap());
     for (job, kind) in jobs.chunks(1).zip(["partition", "kill", "pause"]) {
         assert_eq!(kinds(job), [kind, "none"].into());
-        assert_eq!(job[0].spec.ending, crate::run::spec::Ending::None);
+        assert_eq!(job[0].spec.ending, runner::run::spec::Ending::None);
     }
     let has_damage = |job: &Job| kinds_of(job).any(|kind| kind == "corrupt-file");
     let before = kinds(&jobs[..jobs.iter().position(has_damage).unwrap()]);

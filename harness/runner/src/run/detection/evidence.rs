@@ -19,7 +19,8 @@ use crate::failure::{
     HARNESS, InconclusiveCheck, InconclusiveKind, RECOVERY, RunConditions, STARVED, Signature,
     is_history_check,
 };
-use crate::run::{RunSpec, SETTINGS, combined, detection};
+use crate::run::records::SETTINGS;
+use crate::run::{RunSpec, combined, detection};
 
 /// The command-line options that change the behaviour of the system under test, and so can be part
 /// of a failure's trigger.

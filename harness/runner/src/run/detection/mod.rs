@@ -42,15 +42,14 @@ use workloads::checker::{Check, Verdict};
 use workloads::history::EventKind;
 
 pub(crate) use self::first_violation::fault_class_starts;
-
 use super::logs::crashes::OF_NODES;
 use super::logs::node_logs;
-use super::phases::test_commands;
 use crate::failure::{
     AGREEMENT, AGREEMENT_PREFIX, ASSERTIONS, COMMANDS, CRASH, DURABILITY, Failure,
     IMPOSSIBLE_RESULT, RECOVERY, SPIN, START, Signature, TERMS, VANISHED_WRITE, is_history_check,
     title,
 };
+use crate::run::judging::test_commands;
 use crate::run::phases::terms;
 
 const FILE: &str = "failures.json";

@@ -9,7 +9,7 @@ use report::words;
 use workloads::history::{Event, EventKind, Value};
 
 use crate::failure::{Failure, Signature, UNWRITTEN_VALUE};
-use crate::run::phases::test_commands::one_operation;
+use crate::run::judging::test_commands::one_operation;
 
 /// The checker models in which a read must return the argument of a single write.
 const MODELS: [&str; 3] = ["register", "cas-register", "kv"];

@@ -15,7 +15,7 @@ use workloads::history::Event;
 use workloads::workload::Workload;
 
 use crate::failure::{DURABILITY, LOST_WRITE, REPLICA_BEHIND};
-use crate::run::phases::test_commands::one_operation;
+use crate::run::judging::test_commands::one_operation;
 use crate::run::visibility::{BehindRead, FinalState, ObjectKind, Visibility};
 
 /// Minimum time in nanoseconds from the recovery to a read that proves a loss. `convergence` waits

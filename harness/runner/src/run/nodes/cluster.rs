@@ -36,9 +36,9 @@ pub use self::services::{REPORT_INTERVAL, WAITING};
 use super::first_change::demote_and_promote;
 use crate::failure::Failure;
 use crate::run::logs::expected_errors::{Expected, ExpectedErrors};
+use crate::run::nodes::QuietParts;
 use crate::run::prepare::upgrade::{NodeProgram, NodePrograms, Upgrade};
 use crate::run::process::overtime;
-use crate::run::watchers::log_watch::QuietParts;
 
 /// Time for a node to exit by itself at the end of a run.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);

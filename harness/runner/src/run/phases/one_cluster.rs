@@ -28,8 +28,8 @@ use workloads::generator::Invocation;
 use workloads::history::{Event, EventKind, Value};
 use workloads::workload::Workload;
 
-use super::replicas;
 use crate::run::nodes::cluster::Cluster;
+use crate::run::nodes::replicas;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::process::overtime;
 use crate::run::process::stop::Stop;

@@ -13,6 +13,7 @@ use nemesis::sequence::{Sequence, awaits_leader};
 use platform::{NodeId, output};
 use report::checklist::{CLIENTS, CLUSTER, ENDS, LEADERS, REPLICAS, TERMS};
 use report::figures::{LoadRecord, Pacing};
+use report::files::WriteError;
 use report::results::RunFacts;
 use sealed::requests::Request;
 use systems::own_load::is_final_check;
@@ -21,13 +22,16 @@ use systems::{ReadMode, System};
 use workloads::checker::Check;
 use workloads::history::Event;
 
+use crate::run::load::runner::RunnerError;
+use crate::run::nodes::positions;
 use super::convergence::Replicas;
 use super::{
-    client_programs, control, convergence, each_leader, final_reads, recovery, replicas,
-    test_commands, untested_faults, unused_disks,
+    client_programs, control, convergence, each_leader, final_reads, recovery, untested_faults,
+    unused_disks,
 };
 use crate::failure::Failure;
 use crate::run::World;
+use crate::run::judging::test_commands;
 use crate::run::load::following::Following;
 use crate::run::load::recorder::{HistoryRecorder, Recorder};
 use crate::run::load::runner::{
@@ -35,21 +39,24 @@ use crate::run::load::runner::{
 };
 use crate::run::load::sources;
 use crate::run::logs::crashes;
+use crate::run::nodes::cluster::ClusterError;
 use crate::run::nodes::cluster::{Cluster, ClusterControl, Timeline};
+use crate::run::nodes::replicas;
+use crate::run::phases::episode_watch::EpisodeWatch;
 use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::process::ChosenPlatform;
 use crate::run::process::overtime;
 use crate::run::process::progress::ProgressPrinter;
 use crate::run::process::stop::Stop;
 use crate::run::records::run_folder::RunFolder;
+use crate::run::records::run_folder::RunFolderError;
 use crate::run::spec::FirstStart;
 use crate::run::watchers::crash_watch::CrashWatch;
-use crate::run::watchers::episode_watch::EpisodeWatch;
 use crate::run::watchers::log_watch::LogWatch;
 use crate::run::watchers::memory_watch::watch_memory;
 use crate::run::watchers::replica_watch::ReplicaWatch;
 use crate::run::watchers::resource_watch::ResourceWatch;
 use crate::run::watchers::role_watch::{RoleWatch, ToldLeaders};
-use crate::run::{ChosenPlatform, RunError};
 
 /// The recorded data of a run.
 pub struct Recorded {
@@ -376,7 +383,7 @@ pub async fn record(
     let has_recovered = facts.recovery.is_some();
     let replicas = async || match has_recovered {
         false => Replicas::NotRecovered,
-        true if recovery::reports_positions(system.as_ref(), cluster).await => Replicas::CaughtUp,
+        true if positions::reports_positions(system.as_ref(), cluster).await => Replicas::CaughtUp,
         true => Replicas::MayLag,
     };
     // No other read may follow these, because the last read decides whether a write is lost.
@@ -551,4 +558,24 @@ fn note_left_out(options: &ResolvedRun, kinds: &[&str]) {
             kinds.join(", ")
         ));
     }
+}
+
+/// The run could not be made, or its report could not be written.
+#[derive(Debug, thiserror::Error)]
+pub enum RunError {
+    /// The results folder could not be created.
+    #[error(transparent)]
+    Store(#[from] RunFolderError),
+    /// The nodes could not be started.
+    #[error(transparent)]
+    Cluster(#[from] ClusterError),
+    /// A report file could not be written.
+    #[error(transparent)]
+    Write(#[from] WriteError),
+    /// Writing the history failed, or a worker or the nemesis did.
+    #[error(transparent)]
+    Runner(#[from] RunnerError),
+    /// The thread of the nemesis or the signal handlers could not be started.
+    #[error("cannot prepare the run: {0}")]
+    Prepare(#[from] std::io::Error),
 }

@@ -3,8 +3,10 @@
 pub mod checklist;
 pub mod fit;
 pub mod moved;
+pub mod near;
 pub(super) mod operation_limits;
 pub mod plans;
+pub mod refusals;
 pub mod resolved;
 mod services;
 pub(crate) mod store_program;

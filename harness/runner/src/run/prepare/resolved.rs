@@ -4,12 +4,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use check::promise::{self, Part, Promise};
 use nemesis::fault::{FaultKind, Requirement, is_all, parse_faults};
-
 use nemesis::plan::{PlannedFault, left_out};
 use platform::PlatformChoice;
 use platform::loopback::NODES_MAX as LOOPBACK_NODES_MAX;
 use record::program;
+use report::combined::Clients;
+use report::effects::RunEffects;
+use systems::setup::{Setup, SetupSpec, processes};
 use systems::{Adapter, ReadMode, Settings, StorageMode, SystemEntry};
 use workloads::workload::Workload;
 
@@ -23,16 +26,12 @@ use super::subject::Subject;
 use crate::run::World;
 use crate::run::combined;
 use crate::run::fail_fast::FailFast;
-use crate::run::random_seed;
-
-use crate::run::sealed_world::{near, search_path};
+use crate::run::prepare::near;
+use crate::run::spec::random_seed;
+use crate::run::spec::search_path;
 use crate::run::spec::{Ending, RunSpec};
 use crate::scenario::{self, Scenario, Step};
 use crate::usage::{BadUsage, check_bug, unknown};
-use check::promise::{self, Part, Promise};
-use report::combined::Clients;
-use report::effects::RunEffects;
-use systems::setup::{Setup, SetupSpec, processes};
 
 /// Limits of `--rate`, in operations per second.
 const RATE_MIN: f64 = 0.001;
@@ -156,7 +155,7 @@ impl ResolvedRun {
         }
         check_faults(&faults, &spec, description)?;
         if spec.world == World::Sealed {
-            crate::run::sealed_world::check(&spec, description)?;
+            crate::run::prepare::refusals::check(&spec, description)?;
         }
         let settings = settings(&spec, description)?;
         check_nodes(description, &settings, &spec)?;

@@ -9,10 +9,8 @@ use workloads::workload::Workload;
 
 use crate::bundled;
 use crate::run::RunSpec;
+use crate::run::spec::DEFAULT_SYSTEM;
 use crate::usage::{BadUsage, unknown};
-
-/// The default of `--system`, which `--adapter` replaces.
-pub const DEFAULT_SYSTEM: &str = "store";
 
 /// A system with its description.
 #[derive(Clone)]
@@ -25,11 +23,7 @@ pub struct Subject {
 
 impl Subject {
     /// Finds the system of `--system` and `--adapter`. The bundled example is written to `out`.
-    pub fn resolve(
-        system: &str,
-        adapter: Option<&Path>,
-        out: &Path,
-    ) -> Result<Subject, BadUsage> {
+    pub fn resolve(system: &str, adapter: Option<&Path>, out: &Path) -> Result<Subject, BadUsage> {
         match adapter {
             Some(path) => Subject::read(system, path, out),
             None => Subject::built_in(system),

@@ -12,7 +12,7 @@ const PROXY_VARIABLES: [&str; 6] =
     ["all_proxy", "ftp_proxy", "grpc_proxy", "http_proxy", "https_proxy", "no_proxy"];
 
 /// Must be called while the process has one thread.
-pub(super) fn remove_proxies() {
+pub(in crate::run) fn remove_proxies() {
     for (name, _) in env::vars_os() {
         if PROXY_VARIABLES.iter().any(|proxy| name.eq_ignore_ascii_case(proxy)) {
             // SAFETY: no other thread can read the environment.

@@ -36,7 +36,7 @@ struct Sample {
 }
 
 /// Begins to measure, if a night has started this run.
-pub(super) fn measure() {
+pub(in crate::run) fn measure() {
     if std::env::var_os(VARIABLE).is_some_and(|path| REQUEST.set(path.into()).is_ok()) {
         std::thread::spawn(sample_until_exit);
     }

@@ -8,3 +8,10 @@ pub mod recorded_images;
 pub mod recorded_variables;
 pub mod run_files;
 pub mod run_folder;
+
+/// The entry of [`report::results::DESCRIPTION`] with all settings of a run, defaults included.
+pub const SETTINGS: &str = "settings";
+/// The folder of a simulated run with the files that it has read from the machine.
+pub const KEPT_FILES: &str = "world-files";
+/// The folder in which several runs share those files.
+pub const KEPT_FILES_POOL: &str = ".world-files";

@@ -63,7 +63,7 @@ pub fn claim(path: PathBuf) -> anyhow::Result<PathBuf> {
 /// Renames the user's file at `path`, if there is one, because Breakwater needs that name.
 pub fn move_aside(path: &Path) -> anyhow::Result<()> {
     if path.symlink_metadata().is_ok() {
-        let aside = path.with_added_extension(format!("yours-{}", crate::run::random_seed()));
+        let aside = path.with_added_extension(format!("yours-{}", crate::run::spec::random_seed()));
         fs::rename(path, &aside).with_context(|| format!("cannot rename {}", path.display()))?;
         output::note(&format!(
             "warning: Breakwater needs the name {}, so your file is now {}",
@@ -240,8 +240,8 @@ fn visit(owner: &Path, name: PathBuf, files: &mut Vec<OwnFile>) {
 /// Whether `name` is a folder with entries that are listed one by one.
 fn is_plain_folder(owner: &Path, name: &Path) -> bool {
     // The names of kept files are hashes of their content, and a node may give its files any name.
-    let is_one_piece = name.ends_with(kept_files::FOLDER)
-        || name.ends_with(kept_files::POOL)
+    let is_one_piece = name.ends_with(super::KEPT_FILES)
+        || name.ends_with(super::KEPT_FILES_POOL)
         || name.iter().nth_back(2).is_some_and(|part| part == "nodes");
     let path = owner.join(name);
     !is_one_piece && is_folder(&path) && !is_empty(&path)
@@ -271,7 +271,7 @@ fn of_released_campaign(folder: &Path) -> Vec<PathBuf> {
             "junit.xml",
             "summary.md",
             "sample/report.html",
-            kept_files::POOL,
+            super::KEPT_FILES_POOL,
         ]
         .map(PathBuf::from),
     );
@@ -294,7 +294,7 @@ fn of_released_campaign(folder: &Path) -> Vec<PathBuf> {
         }
     }
     // Runs create the pool when they need it.
-    names.retain(|name| name == kept_files::POOL || folder.join(name).exists());
+    names.retain(|name| name == super::KEPT_FILES_POOL || folder.join(name).exists());
     names
 }
 

@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use crate::host::{HARNESS, HARNESS_VARIABLE, HarnessImage, own_image};
 use crate::run::World;
-use crate::run::process::command_line;
+use crate::run::command_line;
 use crate::usage::BadUsage;
 
 /// The key in the facts about the description.
@@ -60,11 +60,7 @@ pub fn has_harness_image(info: &RunInfo) -> bool {
 
 /// Replaces this process by the same command in the image of the harness that made a run. Returns if
 /// the run needs no other image. `given` is the value of `--harness-image`.
-pub fn enter_harness(
-    run: &Path,
-    info: &RunInfo,
-    given: Option<&str>,
-) -> Result<(), BadUsage> {
+pub fn enter_harness(run: &Path, info: &RunInfo, given: Option<&str>) -> Result<(), BadUsage> {
     let Some(recorded) = harness_of(info) else {
         if given.is_some_and(|given| given != "none") {
             output::note(

@@ -89,7 +89,7 @@ pub fn kind(name: &Path) -> Option<RunFile> {
             RunFile::Printed
         }
         // `calls.log` and `variables.json` have hashes, from which a short secret can be recovered.
-        [kept_files::FOLDER | sealed::CALLS | "variables.json"] => {
+        [super::KEPT_FILES | sealed::CALLS | "variables.json"] => {
             RunFile::Private(Private::MachineFiles)
         }
         [sealed::events::PACKETS] => RunFile::Private(Private::Packets),

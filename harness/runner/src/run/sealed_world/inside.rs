@@ -6,12 +6,13 @@ use report::exit_code::Tally;
 use sealed::requests::{self, Counters, Request};
 
 use super::platform::Sealed;
-
+use crate::run;
+use crate::run::phases::recording::RunError;
 use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::process::ChosenPlatform;
 use crate::run::process::progress::ProgressPrinter;
 use crate::run::process::stop::Stop;
 use crate::run::records::run_folder::RunFolder;
-use crate::run::{self, ChosenPlatform, RunError};
 
 /// Whether this process runs in a sealed world.
 pub fn is_inside() -> bool {

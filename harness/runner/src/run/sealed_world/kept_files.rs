@@ -25,9 +25,8 @@ use sealed::Snapshot;
 use super::places;
 use super::repetition::{self, Maker};
 use crate::run::records::run_folder::CREATED;
+use crate::run::records::{KEPT_FILES, KEPT_FILES_POOL};
 
-pub const FOLDER: &str = "world-files";
-pub const POOL: &str = ".world-files";
 const TREE: &str = "tree.json";
 const GIB_MAX: u64 = 2;
 
@@ -47,7 +46,7 @@ pub(super) fn keep(run: &Path, out: &Path) -> anyhow::Result<()> {
     });
     let size: u64 = snapshot.contents().map(|(_, _, size)| size).sum();
     ensure!(size <= GIB_MAX << 30, "they are larger than {GIB_MAX} GiB");
-    let folder = run.join(FOLDER);
+    let folder = run.join(KEPT_FILES);
     fs::create_dir(&folder)?;
     let write = || -> anyhow::Result<()> {
         for (path, hash, _) in snapshot.contents() {
@@ -71,11 +70,11 @@ pub(super) fn keep(run: &Path, out: &Path) -> anyhow::Result<()> {
 
 /// The folder through which the night above this path shares its files, or else the runs below `out`.
 fn pool_of(path: &Path, out: &Path) -> PathBuf {
-    path.ancestors().find(|it| it.join(CREATED).exists()).unwrap_or(out).join(POOL)
+    path.ancestors().find(|it| it.join(CREATED).exists()).unwrap_or(out).join(KEPT_FILES_POOL)
 }
 
 pub fn is_content(file: &Path) -> bool {
-    file.parent().is_some_and(|folder| folder.ends_with(FOLDER)) && !file.ends_with(TREE)
+    file.parent().is_some_and(|folder| folder.ends_with(KEPT_FILES)) && !file.ends_with(TREE)
 }
 
 /// Copies a file to a path that ends with its hash, unless a run or a night above that path has the bytes.
@@ -88,8 +87,9 @@ pub fn store(source: &Path, target: &Path, out: &Path) -> anyhow::Result<()> {
         let is_own_copy = |file: fs::Metadata| {
             file.len() == original.len() && file.uid() == nix::unistd::geteuid().as_raw()
         };
-        let mut copies =
-            target.ancestors().flat_map(|it| [POOL, FOLDER].map(|name| it.join(name).join(hash)));
+        let mut copies = target
+            .ancestors()
+            .flat_map(|it| [KEPT_FILES_POOL, KEPT_FILES].map(|name| it.join(name).join(hash)));
         if target.exists()
             || copies
                 .any(|it| it.metadata().is_ok_and(is_own_copy) && fs::hard_link(it, target).is_ok())
@@ -113,7 +113,7 @@ pub fn store(source: &Path, target: &Path, out: &Path) -> anyhow::Result<()> {
 /// to the run's folder reach the machine. `description` is the path that the run's description has now.
 pub fn restore(run: &Path, description: Option<&Path>) -> anyhow::Result<()> {
     let real = run.canonicalize()?;
-    let folder = real.join(FOLDER);
+    let folder = real.join(KEPT_FILES);
     let tree = match fs::read(folder.join(TREE)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         tree => tree?,

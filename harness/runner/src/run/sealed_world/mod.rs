@@ -15,18 +15,12 @@
 mod device;
 mod inside;
 pub mod kept_files;
-pub mod near;
-mod observation;
 mod outside;
 pub mod places;
 mod platform;
-mod refusals;
 pub mod repetition;
-pub mod search_path;
 pub mod spin;
 mod summary;
 
 pub use inside::{is_inside, run as run_inside};
-pub use observation::{Observation, observed};
 pub use outside::{WORLD, is_harness_inside, on_machine, run};
-pub use refusals::{check, check_run};

@@ -17,6 +17,7 @@ use platform::{NodeCommand, output, own_process};
 use report::checklist::{EVENTS, PROGRESS};
 use report::exit_code::{self, Exit};
 use report::files;
+use report::recorded_run::{self, RecordedRun};
 use report::results::{ABOUT_WORLD, RunInfo};
 use sealed::triggers::Effect;
 use sealed::{
@@ -29,19 +30,19 @@ use workloads::checker::{Check, Verdict};
 
 use super::platform::NOTES;
 use super::repetition::WorldFile;
-use super::{Observation, near, observation, places, refusals, search_path, summary};
-
-use crate::run::process::command_line;
-
 use super::spin;
+use super::{places, summary};
+use crate::run::command_line;
 use crate::run::logs::node_logs;
 use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::prepare::{near, refusals};
 use crate::run::process::progress::ProgressPrinter;
 use crate::run::records::own_files;
 use crate::run::records::run_folder::RunFolder;
+use crate::run::spec::observation::{self, Observation};
+use crate::run::spec::search_path;
 use crate::run::{self, Finished, Recorded};
 use crate::scenario::{LIMIT, Scenario, Step};
-use report::recorded_run::{self, RecordedRun};
 
 /// Facts about the world, in the folder of the run.
 pub const WORLD: &str = "world.json";

@@ -178,11 +178,11 @@ pub fn warn_of_changes(run: &Path, description: Option<&Path>) {
         let change = output::one_line(change);
         output::note(&format!("warning: the run may not repeat exactly: {change}"));
     }
-    if !changes.is_empty() && !run.join(kept_files::FOLDER).exists() {
+    if !changes.is_empty() && !run.join(crate::run::records::KEPT_FILES).exists() {
         output::note(&format!(
             "hint: this run has no {}/ with its programs; only failed runs keep that folder, and \
              an export has it only with `--include machine-files`",
-            kept_files::FOLDER
+            crate::run::records::KEPT_FILES
         ));
     }
 }

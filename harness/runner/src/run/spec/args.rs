@@ -14,7 +14,8 @@ use systems::setup::SetupSpec;
 use systems::{FsyncMode, ReadMode, SNAPSHOT_ENTRIES, StorageMode};
 
 use super::value;
-use crate::run::sealed_world::{Observation, search_path};
+use crate::run::spec::observation::Observation;
+use crate::run::spec::search_path;
 use crate::scenario::Step;
 use crate::usage::{bytes, duration};
 
@@ -115,7 +116,7 @@ pub struct RunSpec {
     #[arg(long, value_name = "FILE", conflicts_with = "faults")]
     pub scenario: Option<PathBuf>,
     /// System under test; see `list systems`
-    #[arg(long, default_value = crate::run::prepare::subject::DEFAULT_SYSTEM)]
+    #[arg(long, default_value = crate::run::spec::DEFAULT_SYSTEM)]
     pub system: String,
     /// Settings of the system; see `list systems NAME`
     ///
@@ -315,7 +316,7 @@ pub struct RunSpec {
     #[arg(long, hide = true, value_enum)]
     pub control: Option<Breakage>,
     /// Checks that may stay unknown, separated by commas, such as cluster; the result names them
-    #[arg(long, value_name = "NAMES", value_parser = crate::run::prepare::checklist::parse_waivers)]
+    #[arg(long, value_name = "NAMES", value_parser = crate::run::spec::waivers::parse_waivers)]
     pub waive: Option<String>,
 
     /// Whether neither the command line nor a file that it names gives the rate.

@@ -9,9 +9,12 @@
 
 pub mod adapter_options;
 mod args;
+pub mod observation;
 mod options;
+pub mod search_path;
 mod text;
 mod value;
+pub mod waivers;
 
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
@@ -148,3 +151,12 @@ impl RunSpec {
 fn read_scenario(path: &Path) -> Result<Scenario, BadUsage> {
     Scenario::read(path).map_err(|error| BadUsage(error.to_string()))
 }
+
+/// A random seed that is short enough to type.
+pub fn random_seed() -> u64 {
+    use std::hash::{BuildHasher, RandomState};
+    RandomState::new().hash_one(0) % 1_000_000_000
+}
+
+/// The default of `--system`, which `--adapter` replaces.
+pub const DEFAULT_SYSTEM: &str = "store";

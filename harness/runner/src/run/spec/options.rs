@@ -14,7 +14,7 @@ use systems::{FsyncMode, ReadMode, StorageMode};
 
 use super::value::OptionValue;
 use super::{Breakage, Ending, FinalReads, FirstStart, RunSpec, SpareClients, World};
-use crate::run::sealed_world::Observation;
+use crate::run::spec::observation::Observation;
 use crate::scenario::Step;
 
 /// A row is `"long-name" field: fn setter(Parameter);`. With `as Owned` after it, the parameter is

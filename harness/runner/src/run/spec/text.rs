@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::options::NAMES;
 use super::{DEFAULT, RunSpec};
-use crate::run::process::command_line;
+use crate::run::command_line;
 use crate::scenario;
 use crate::usage::BadUsage;
 

@@ -15,7 +15,7 @@ use systems::setup::SetupSpec;
 use systems::{FsyncMode, ReadMode, StorageMode};
 
 use super::{Breakage, Ending, FinalReads, FirstStart, SpareClients, World};
-use crate::run::sealed_world::Observation;
+use crate::run::spec::observation::Observation;
 use crate::scenario::Step;
 
 /// The field of an option: one value, an optional one, or a list.

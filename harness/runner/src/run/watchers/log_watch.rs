@@ -15,6 +15,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use crate::run::load::recorder::Recorder;
+use crate::run::nodes::QuietParts;
 use crate::run::nodes::cluster::Cluster;
 
 /// Interval between two looks at the logs, and so the precision of the times.
@@ -23,9 +24,6 @@ const INTERVAL: Duration = Duration::from_millis(20);
 const TRACER_INTERVAL: Duration = Duration::from_millis(500);
 /// Most records of a run, about 30 MB. Later lines have their own times only.
 const ARRIVALS_MAX: usize = 1_000_000;
-
-/// For each node the bytes of its log from the start of the run to the first fault.
-pub(crate) type QuietParts = BTreeMap<NodeId, Range<u64>>;
 
 /// A running recorder of the logs' lengths.
 pub(in crate::run) struct LogWatch {

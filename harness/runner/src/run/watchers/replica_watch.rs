@@ -13,8 +13,8 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use workloads::checker::{Check, Verdict};
 
-use crate::run::phases::member_lists::{self, SeenMembers};
-use crate::run::phases::replicas::{States, compare};
+use crate::run::nodes::member_lists::{self, SeenMembers};
+use crate::run::nodes::replicas::{States, compare};
 
 /// Time limit for reading one state. A node under a fault must not hold up the others for long.
 const TIMEOUT: Duration = Duration::from_millis(500);
@@ -26,7 +26,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 
 /// The comparisons so far.
 #[derive(Default)]
-pub(super) struct Compared {
+pub(in crate::run) struct Compared {
     /// Number of times that two nodes had the same state.
     equal: u64,
     difference: Option<Check>,
@@ -82,7 +82,7 @@ async fn read(system: &dyn System, nodes: &BTreeMap<NodeId, SocketAddr>) -> Stat
 
 impl Compared {
     /// Reads the states until all nodes have told one of the same revision, or a few times.
-    pub(super) async fn compare_all(
+    pub(in crate::run) async fn compare_all(
         &mut self,
         system: &dyn System,
         nodes: &BTreeMap<NodeId, SocketAddr>,
@@ -104,7 +104,7 @@ impl Compared {
     }
 
     /// Adds the result to the check at the end of the run. `when` says when they were made.
-    pub(super) fn add_to(self, at_end: Option<Check>, when: &str) -> Option<Check> {
+    pub(in crate::run) fn add_to(self, at_end: Option<Check>, when: &str) -> Option<Check> {
         self.difference.or_else(|| {
             let mut check = at_end?;
             if check.verdict != Verdict::Invalid {

@@ -127,7 +127,8 @@ pub(super) fn in_rocksdb() -> impl Machine {
     let directory = tempfile::tempdir().unwrap();
     On::new(move |store: Option<RocksdbStateStore>| {
         drop(store);
-        RocksdbStateStore::open(directory.path(), &crate::state_machine::RocksdbConfig::STANDARD).unwrap()
+        RocksdbStateStore::open(directory.path(), &crate::state_machine::RocksdbConfig::STANDARD)
+            .unwrap()
     })
 }
 

@@ -203,8 +203,8 @@ mod tests {
     use super::super::{DamagedState, MANIFEST_BYTES};
     use super::*;
     use crate::command::Versioned;
-    use crate::state_machine::RocksdbConfig;
     use crate::medium::Condition;
+    use crate::state_machine::RocksdbConfig;
     use crate::state_machine::{Changes, StateStore};
     use crate::types::{LogIndex, Term};
 

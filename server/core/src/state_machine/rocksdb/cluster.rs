@@ -9,8 +9,8 @@ use rocksdb::{DB, WriteBatch, WriteOptions};
 use super::{RocksdbStateStore, StateOwner, engine, get};
 use crate::bootstrap::{Founders, Greeting};
 use crate::cluster_id::ClusterId;
-use crate::state_machine::RocksdbConfig;
 use crate::snapshot::GroupDirectory;
+use crate::state_machine::RocksdbConfig;
 use crate::state_machine::StateStoreError;
 use crate::state_machine::rocksdb_records::{CLUSTER, GROUP, decode, number};
 use crate::types::GroupId;
@@ -98,11 +98,7 @@ pub(super) fn lacks_identity(files: &Path) -> bool {
 
 impl RocksdbStateStore {
     /// Names the owner of a new state. The records become durable with the state's first data.
-    pub fn set_owner(
-        &self,
-        cluster: &ClusterId,
-        group: GroupId,
-    ) -> Result<(), StateStoreError> {
+    pub fn set_owner(&self, cluster: &ClusterId, group: GroupId) -> Result<(), StateStoreError> {
         write_owner(&self.db, cluster, group)
     }
 
@@ -121,11 +117,7 @@ impl RocksdbStateStore {
     }
 
     /// Fails if the state belongs to another cluster or to another group.
-    pub fn check_owner(
-        &self,
-        cluster: &ClusterId,
-        group: GroupId,
-    ) -> Result<(), StateStoreError> {
+    pub fn check_owner(&self, cluster: &ClusterId, group: GroupId) -> Result<(), StateStoreError> {
         self.check_cluster(cluster)?;
         let Some(bytes) = get(&self.db, GROUP)? else { return Ok(()) };
         let found = number(&bytes, "group")?;

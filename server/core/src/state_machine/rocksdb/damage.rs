@@ -130,9 +130,9 @@ mod tests {
 
     use super::*;
     use crate::command::Versioned;
-    use crate::state_machine::RocksdbConfig;
     use crate::log_store::LogPosition;
     use crate::membership::Configuration;
+    use crate::state_machine::RocksdbConfig;
     use crate::state_machine::{Changes, SnapshotStore, StateStore};
     use crate::types::{LogIndex, Term};
 

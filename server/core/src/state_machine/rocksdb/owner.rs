@@ -27,11 +27,7 @@ pub struct StateOwner {
 impl StateOwner {
     /// Fails unless the closed state in the directory of a group is proved to belong to this owner.
     /// Without `requires_identity`, a state that names no cluster passes. Reports no damage.
-    pub fn check(
-        &self,
-        directory: &Path,
-        requires_identity: bool,
-    ) -> Result<(), StateStoreError> {
+    pub fn check(&self, directory: &Path, requires_identity: bool) -> Result<(), StateStoreError> {
         let current = GroupDirectory::find_state(directory).ok().flatten();
         let is_marked = current.as_ref().is_some_and(|files| files.join(self.file_name()).exists());
         if let Some(files) = current.filter(|_| !is_marked) {

@@ -14,13 +14,12 @@ use proto::admin::{
 use proto::kv::ErrorKind;
 use proto::repairs::respond;
 use tonic::{Request, Response, Status};
+use server_core::replica::{MemberChange, MemberRole, MemberStatus, Repairs};
+use server_core::types::{GroupId, NodeId, Role};
 
 use crate::api::NodeDetails;
 use crate::driver::{Administer, Administered};
-use crate::replica::{MemberChange, MemberRole, MemberStatus, Repairs};
 use crate::resharding::{AbortError, AddError, Nodes, RebalanceError};
-use crate::types::{GroupId, NodeId, Role};
-
 use super::refusal::{Access, Refusal};
 use super::router::Api;
 

@@ -6,12 +6,12 @@ use std::task::Waker;
 use prost::Message as _;
 use proto::kv::pipelined_response::Response;
 use tokio::sync::oneshot;
+use server_core::state_machine::QueryReply;
+use server_core::types::GroupId;
 
 use super::refusal::Access;
 use super::unread::{Account, Charge};
 use crate::driver::{AnswerSink, Answered, Ask, NodeError, NodeHandle};
-use crate::state_machine::QueryReply;
-use crate::types::GroupId;
 
 /// Memory of a key in a page, besides its bytes and those of its value.
 const KEY_OVERHEAD_BYTES: usize = 192;

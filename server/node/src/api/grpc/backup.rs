@@ -12,13 +12,12 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
+use server_core::state_machine::{Query, StateStoreError};
+use server_core::types::GroupId;
 
 use crate::backup::{Record, SnapshotExport};
 use crate::driver::Administer;
 use crate::security::{Credential, Right};
-use crate::state_machine::{Query, StateStoreError};
-use crate::types::GroupId;
-
 use super::refusal::{Access, Refusal};
 use super::revocable::revocable;
 use super::router::Api;
@@ -165,11 +164,11 @@ mod tests {
     use tokio::sync::oneshot;
 
     use super::*;
-    use crate::command::Versioned;
-    use crate::log_store::LogPosition;
-    use crate::membership::Configuration;
-    use crate::state_machine::{Changes, MemoryStateStore, SnapshotStore, StateStore};
-    use crate::types::{LogIndex, Term};
+    use server_core::command::Versioned;
+    use server_core::log_store::LogPosition;
+    use server_core::membership::Configuration;
+    use server_core::state_machine::{Changes, MemoryStateStore, SnapshotStore, StateStore};
+    use server_core::types::{LogIndex, Term};
 
     /// Three records: the start, a page and the end.
     fn export() -> SnapshotExport {

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use proto::client::Pipeline;
+use server_core::types::NodeId;
 
 use crate::transport::PeerConnections;
-use crate::types::NodeId;
 
 /// The pipelines to peers, opened when they are needed. Cheap to clone.
 #[derive(Debug, Clone)]

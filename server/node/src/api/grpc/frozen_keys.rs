@@ -8,11 +8,11 @@
 use std::sync::{Arc, PoisonError, RwLock};
 
 use proto::kv::pipelined_request::Request;
+use server_core::shard::Shards;
+use server_core::types::GroupId;
 
 use super::operation;
 use crate::resharding::ShardMapCache;
-use crate::shard::Shards;
-use crate::types::GroupId;
 
 /// Cheap to clone.
 #[derive(Debug, Clone)]

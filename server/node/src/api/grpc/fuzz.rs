@@ -6,13 +6,12 @@ use std::time::Duration;
 
 use prost::Message as _;
 use proto::kv::PipelinedRequest;
+use server_core::shard::ShardMap;
+use server_core::types::NodeId;
 
 use crate::config::{Limits, Mode};
 use crate::resharding::ShardMapCache;
-use crate::shard::ShardMap;
 use crate::transport::Directory;
-use crate::types::NodeId;
-
 use super::operation;
 use super::router::ApiConfig;
 

@@ -13,7 +13,6 @@ use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::security::{Caller, Credential, Right};
-
 use super::pipeline::PipelineStream;
 use super::revocable::revocable;
 use super::router::Api;

@@ -15,13 +15,12 @@ use std::time::Instant;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use proto::kv::{ErrorKind, ReadMode, ResponseHeader, ScanRequest, ScanResponse};
+use server_core::command::Versioned;
+use server_core::shard::Shards;
+use server_core::state_machine::{KeyRange, Page};
+use server_core::types::GroupId;
 
-use crate::command::Versioned;
 use crate::resharding::{PartError, PartQuery};
-use crate::shard::Shards;
-use crate::state_machine::{KeyRange, Page};
-use crate::types::GroupId;
-
 use super::operation::{key_range, page_keys, scanned};
 use super::refusal::Refusal;
 use super::router::Api;

@@ -2,14 +2,14 @@
 
 use proto::kv::pipelined_request::Request;
 use proto::kv::pipelined_response::Response;
+use server_core::replica::Reply;
+use server_core::state_machine::QueryReply;
+use server_core::types::{GroupId, LogIndex, Term};
 
 use super::operation::{self, ReplyContext};
 use super::refusal::{Access, Refusal};
 use super::router::ApiConfig;
 use crate::driver::{Answered, Ask, KeptAlive, NodeError, ReadReply, WriteReply};
-use crate::replica::Reply;
-use crate::state_machine::QueryReply;
-use crate::types::{GroupId, LogIndex, Term};
 
 /// Translates requests and replies for a simulated node.
 #[derive(Debug)]

@@ -4,13 +4,13 @@ use prost::Message;
 use proto::client::PipelineCut;
 use proto::kv::{ErrorDetail, ErrorKind, PipelineError};
 use tonic::{Code, Status};
+use server_core::replica::Rejection;
+use server_core::shard::SpansGroups;
+use server_core::types::NodeId;
 
 use super::unread::LARGE_BYTES_MAX;
 use crate::driver::NodeError;
-use crate::replica::Rejection;
-use crate::shard::SpansGroups;
 use crate::space::SpaceLimit;
-use crate::types::NodeId;
 
 const UNREAD_BYTES: &str = "unread-bytes";
 

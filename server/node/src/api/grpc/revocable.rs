@@ -9,7 +9,6 @@ use tonic::Status;
 use tonic::codegen::BoxStream;
 
 use crate::security::{Credential, Right};
-
 use super::refusal::Refusal;
 
 /// A stream that ends when its client loses a right.

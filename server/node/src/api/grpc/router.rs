@@ -12,20 +12,19 @@ use proto::status::{CLUSTER_HEADER, DIFFERENT_CLUSTERS};
 use tokio::sync::{Semaphore, watch};
 use tonic::codegen::http;
 use tonic::{Request, Response, Status};
+use server_core::cluster_id::ClusterId;
+use server_core::replica::Rejection;
+use server_core::shard::Shards;
+use server_core::types::{GroupId, NodeId, Role, Term};
 
-use crate::cluster_id::ClusterId;
 use crate::config::{Limits, Mode};
 use crate::driver::{Answered, Leadership, NodeError, NodeHandle};
 use crate::layers::{Layers, NoLayers};
 use crate::leader_finder::LeaderFinder;
 use crate::metrics::{GroupMetrics, Metrics};
-use crate::replica::Rejection;
 use crate::resharding::{Resharding, ShardMapCache};
 use crate::security::ConnectionHandle;
-use crate::shard::Shards;
 use crate::transport::{Directory, PeerConnections};
-use crate::types::{GroupId, NodeId, Role, Term};
-
 use super::admission::Admission;
 use super::answers::{self, size_of_response};
 use super::deadline::deadline;

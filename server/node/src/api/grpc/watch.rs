@@ -15,12 +15,10 @@ use prost::Message as _;
 use proto::kv::{ErrorKind, ResponseHeader, WatchEvent, WatchRequest, WatchResponse};
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::codegen::BoxStream;
-
-use crate::consensus::Lack;
-use crate::state_machine::ChangeEvent;
-use crate::watch::{Watch, WatchBatch, WatchError};
-
-use crate::types::GroupId;
+use server_core::consensus::Lack;
+use server_core::state_machine::ChangeEvent;
+use server_core::watch::{Watch, WatchBatch, WatchError};
+use server_core::types::GroupId;
 
 use super::operation::{key_range, to_wire, whole_range};
 use super::refusal::{Access, Refusal};

@@ -10,7 +10,6 @@ use proto::kv::kv_server::Kv;
 
 use crate::metrics::Refused;
 use crate::security::{Caller, ConnectionHandle, Port, Route};
-
 use super::gateway::{Gateway, Shared};
 use super::host::foreign_host;
 use super::reply::Failure;

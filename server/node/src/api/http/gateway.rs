@@ -18,6 +18,7 @@ use proto::kv::kv_server::Kv;
 use proto::kv::{ErrorKind, RequestContext};
 use proto::repairs::WithRepairs;
 use serde_json::{Value, json};
+use server_core::types::NodeId;
 
 use crate::api::NodeDetails;
 use crate::api::grpc::{Api, LargeRequests, Unread};
@@ -25,8 +26,6 @@ use crate::api::readiness::Readiness;
 use crate::metrics::{Metrics, Operation, classic_text, exposition};
 use crate::security::{Caller, ConnectionHandle, Guard};
 use crate::transport::Directory;
-use crate::types::NodeId;
-
 use super::query::{Query, decode};
 use super::reply::Failure;
 use super::{access, kv, overflow};

@@ -6,7 +6,6 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
 use crate::security::ConnectionHandle;
-
 use super::reply::Failure;
 
 /// Paths that are served on each connection.

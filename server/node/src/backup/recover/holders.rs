@@ -8,14 +8,15 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use server_core::shard::{NoGroups, Ownership, Ring, Segment, ShardMap, Shards, Source};
+use server_core::shard::{intersection, union};
+use server_core::state_machine::{RocksdbStateStore, StateStore};
+use server_core::types::GroupId;
+
 use crate::backup::error::BackupError;
 use crate::backup::export::Pages;
 use crate::backup::new_cluster::NewCluster;
 use crate::backup::record::Key;
-use crate::shard::{NoGroups, Ownership, Ring, Segment, ShardMap, Shards, Source};
-use crate::shard::{intersection, union};
-use crate::state_machine::{RocksdbStateStore, StateStore};
-use crate::types::GroupId;
 
 /// The group that has the shard map and the leases.
 pub(super) const FIRST: GroupId = GroupId(0);

@@ -25,9 +25,9 @@ use super::rebuild::{LOST_LEASE_SECONDS, Rebuild};
 use super::route::{Logs, Route};
 use super::survivor::Survivor;
 use crate::backup::error::{BackupError, damaged};
-use crate::log_store::{Cause, LogPosition};
-use crate::state_machine::{DamagedState, RecordRange, RocksdbStateStore, StateStore};
-use crate::types::{GroupId, LogIndex};
+use server_core::log_store::{Cause, LogPosition};
+use server_core::state_machine::{DamagedState, RecordRange, RocksdbStateStore, StateStore};
+use server_core::types::{GroupId, LogIndex};
 
 /// The latest state of a group.
 pub(super) struct Latest {

@@ -5,19 +5,19 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use raft::eraftpb::{Entry, EntryType};
-
-use crate::backup::error::BackupError;
-use crate::backup::export::Pages;
-use crate::command::LogCommand;
-use crate::config::RocksdbConfig;
-use crate::log_store::LogPosition;
-use crate::replica::CommittedEntry;
-use crate::snapshot::GroupDirectory;
-use crate::state_machine::{
+use server_core::command::LogCommand;
+use server_core::log_store::LogPosition;
+use server_core::replica::CommittedEntry;
+use server_core::snapshot::GroupDirectory;
+use server_core::state_machine::{
     AnyStateMachine, Changes, DamagedState, Lease, RecordRange, RocksdbStateStore, StateMachine,
     StateMachineConfig, StateMachineError, StateStore,
 };
-use crate::types::{LogIndex, Term};
+use server_core::types::{LogIndex, Term};
+
+use crate::backup::error::BackupError;
+use crate::backup::export::Pages;
+use crate::config::RocksdbConfig;
 
 pub(super) const REPLAY_CONFIG: RocksdbConfig = RocksdbConfig {
     block_cache_bytes: 4 << 20,

@@ -7,8 +7,8 @@
 use std::fmt;
 use std::ops::RangeInclusive;
 
-use crate::log_store::{LogPart, LogPosition};
-use crate::types::LogIndex;
+use server_core::log_store::{LogPart, LogPosition};
+use server_core::types::LogIndex;
 
 /// The logs and fragments of one group.
 pub(super) struct Logs<'a>(Vec<LogPart<'a>>);

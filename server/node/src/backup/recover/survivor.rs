@@ -4,14 +4,15 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use server_core::cluster_id::ClusterId;
+use server_core::log_store::{InspectedLog, LogPart};
+use server_core::state_machine::{RocksdbStateStore, StateStore};
+use server_core::types::GroupId;
+
 use crate::backup::error::BackupError;
 use crate::backup::new_cluster::Plan;
 use crate::backup::stopped_node::StoppedNode;
-use crate::cluster_id::ClusterId;
 use crate::data_dir::DataDirError;
-use crate::log_store::{InspectedLog, LogPart};
-use crate::state_machine::{RocksdbStateStore, StateStore};
-use crate::types::GroupId;
 
 /// Levels below the directory of a group in which states are looked for.
 const DEPTH_MAX: usize = 4;

@@ -22,11 +22,11 @@ use super::stalls::Stalls;
 use super::worker::{Report, WorkerGone, Workers};
 use crate::failure::Failure;
 use crate::run::load::following::Following;
+use crate::run::load::proof_of_service::{OVERTIME_MAX, OVERTIME_STEP, ProofOfService, Proved};
+use crate::run::load::proof_under_load::ProofUnderLoad;
 use crate::run::load::recorder::{HistoryRecorder, Recorder};
 use crate::run::load::scheduler::{Decision, Scheduler};
 use crate::run::nodes::cluster::Cluster;
-use crate::run::phases::proof_of_service::{OVERTIME_MAX, OVERTIME_STEP, ProofOfService, Proved};
-use crate::run::phases::proof_under_load::ProofUnderLoad;
 use crate::run::process::stop::Stop;
 
 /// Options of the dispatcher.

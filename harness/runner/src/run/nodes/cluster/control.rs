@@ -17,7 +17,7 @@ use systems::{
 
 use super::{Cluster, OPERATOR_TIMEOUT, leaders};
 use crate::run::logs::expected_errors::ExpectedErrors;
-use crate::run::phases::recovery::has_caught_up;
+use crate::run::nodes::positions::has_caught_up;
 
 /// The cluster and its clients, as the nemesis controls them.
 pub struct ClusterControl {

@@ -24,11 +24,11 @@ use workloads::workload::Interface;
 use super::stray_files::ChangedFiles;
 use super::{Observed, Subject, text};
 use crate::run::judging;
+use crate::run::load::proof_of_service::ProofOfService;
 use crate::run::load::runner::Dispatcher;
 use crate::run::nodes::cluster::ClusterControl;
 use crate::run::phases::convergence::{self, Replicas};
 use crate::run::phases::final_reads;
-use crate::run::phases::proof_of_service::ProofOfService;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::spec::Breakage;
 

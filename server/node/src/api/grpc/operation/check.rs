@@ -1,11 +1,10 @@
 //! Checks that several operations share.
 
 use proto::kv::{ErrorKind, RequestContext};
+use server_core::shard::{Shards, SpansGroups};
+use server_core::types::GroupId;
 
 use crate::config::Limits;
-use crate::shard::{Shards, SpansGroups};
-use crate::types::GroupId;
-
 use super::{Refusal, ServedBy};
 
 pub(super) fn invalid(message: impl Into<String>) -> Refusal {

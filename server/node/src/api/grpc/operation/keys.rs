@@ -4,14 +4,13 @@ use proto::kv::{
     AppendRequest, AppendResponse, CompareAndSetRequest, CompareAndSetResponse, DeleteRequest,
     DeleteResponse, GetRequest, GetResponse, PutRequest, PutResponse, ReadMode,
 };
+use server_core::command::{Append, Command, CompareAndSet, Delete, Put};
+use server_core::shard::Shards;
+use server_core::state_machine::{Query, QueryReply};
+use server_core::types::GroupId;
 
-use crate::command::{Append, Command, CompareAndSet, Delete, Put};
 use crate::config::Limits;
 use crate::driver::{Answered, Ask};
-use crate::shard::Shards;
-use crate::state_machine::{Query, QueryReply};
-use crate::types::GroupId;
-
 use super::{
     Access, ApiConfig, Operation, Refusal, ReplyContext, ServedBy, check, mismatched, to_wire,
     write,

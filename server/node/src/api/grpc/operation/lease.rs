@@ -6,13 +6,12 @@ use proto::kv::{
     GrantLeaseRequest, GrantLeaseResponse, KeepAliveRequest, KeepAliveResponse, RevokeLeaseRequest,
     RevokeLeaseResponse,
 };
+use server_core::command::{Command, GrantLease, RevokeLease};
+use server_core::shard::Shards;
+use server_core::types::{GroupId, LogIndex};
 
-use crate::command::{Command, GrantLease, RevokeLease};
 use crate::config::Limits;
 use crate::driver::{Answered, Ask};
-use crate::shard::Shards;
-use crate::types::{GroupId, LogIndex};
-
 use super::{
     Access, ApiConfig, Operation, Refusal, ReplyContext, ServedBy, check, mismatched, write,
 };

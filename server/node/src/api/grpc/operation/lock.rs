@@ -1,13 +1,12 @@
 //! Locks. They are in the first group, together with the leases that they end with.
 
 use proto::kv::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
+use server_core::command::{Command, Lock, Unlock};
+use server_core::shard::Shards;
+use server_core::types::GroupId;
 
-use crate::command::{Command, Lock, Unlock};
 use crate::config::Limits;
 use crate::driver::{Answered, Ask};
-use crate::shard::Shards;
-use crate::types::GroupId;
-
 use super::{ApiConfig, Operation, Refusal, ReplyContext, ServedBy, check, write};
 
 impl Operation for LockRequest {

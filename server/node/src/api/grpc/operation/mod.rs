@@ -13,20 +13,18 @@ mod session;
 mod txn;
 mod write;
 
-pub(super) use scan::{key_range, page_keys, scanned, whole_range};
-pub(super) use write::to_wire;
-
 use proto::KvRequest;
 use proto::kv::pipelined_request::Request;
 use proto::kv::pipelined_response::Response;
 use proto::kv::{ErrorKind, ResponseHeader};
+use server_core::shard::Shards;
+use server_core::types::{GroupId, LogIndex, Term};
 
+pub(super) use scan::{key_range, page_keys, scanned, whole_range};
+pub(super) use write::to_wire;
 use crate::config::Limits;
 use crate::driver::{Answered, Ask};
 use crate::metrics::Operation as Label;
-use crate::shard::Shards;
-use crate::types::{GroupId, LogIndex, Term};
-
 use super::refusal::{Access, Refusal};
 use super::router::ApiConfig;
 

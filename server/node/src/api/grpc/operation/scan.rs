@@ -2,14 +2,13 @@
 
 use bytes::Bytes;
 use proto::kv::{self, KeyValue, ReadMode, ScanRequest, ScanResponse};
+use server_core::command::Versioned;
+use server_core::shard::{Shards, SpansGroups};
+use server_core::state_machine::{KeyRange, Query, QueryReply};
+use server_core::types::GroupId;
 
-use crate::command::Versioned;
 use crate::config::Limits;
 use crate::driver::{Answered, Ask};
-use crate::shard::{Shards, SpansGroups};
-use crate::state_machine::{KeyRange, Query, QueryReply};
-use crate::types::GroupId;
-
 use super::{Access, ApiConfig, Operation, Refusal, ReplyContext, ServedBy, check, mismatched};
 
 impl Operation for ScanRequest {

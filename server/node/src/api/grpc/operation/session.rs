@@ -1,13 +1,12 @@
 //! Sessions: open, keep alive, close.
 
 use proto::kv::{OpenSessionRequest, OpenSessionResponse, RequestContext, SessionStep};
+use server_core::command::{CloseSession, Command, KeepSession, OpenSession};
+use server_core::shard::Shards;
+use server_core::types::GroupId;
 
-use crate::command::{CloseSession, Command, KeepSession, OpenSession};
 use crate::config::Limits;
 use crate::driver::{Answered, Ask};
-use crate::shard::Shards;
-use crate::types::GroupId;
-
 use super::{ApiConfig, Operation, Refusal, ReplyContext, ServedBy, check, write};
 
 /// Is this one group's part of a request that another node performs in all groups?

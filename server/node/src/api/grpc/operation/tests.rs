@@ -7,13 +7,13 @@ use proto::kv::{
     OpenSessionRequest, PutRequest, RequestContext, ScanRequest, TxnGet, TxnOperation, TxnPut,
     TxnRequest, comparison, txn_operation,
 };
+use server_core::shard::ShardMap;
+use server_core::types::NodeId;
 
 use super::*;
 use crate::config::Mode;
 use crate::resharding::ShardMapCache;
-use crate::shard::ShardMap;
 use crate::transport::Directory;
-use crate::types::NodeId;
 
 const CONTEXT: Option<RequestContext> =
     Some(RequestContext { session: 0, sequence: 0, no_forward: false });

@@ -6,15 +6,14 @@ use proto::kv::{
     self, TxnAppend, TxnDelete, TxnGet, TxnPut, TxnRequest, TxnResponse, TxnResult, comparison,
     txn_operation,
 };
-
-use crate::command::{
+use server_core::command::{
     Append, Command, Comparison, Delete, Operand, Put, Relation, Txn, TxnOperation, TxnStep,
 };
+use server_core::shard::Shards;
+use server_core::types::GroupId;
+
 use crate::config::Limits;
 use crate::driver::{Answered, Ask};
-use crate::shard::Shards;
-use crate::types::GroupId;
-
 use super::{ApiConfig, Operation, Refusal, ReplyContext, ServedBy, check, to_wire, write};
 
 impl Operation for TxnRequest {

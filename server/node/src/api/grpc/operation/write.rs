@@ -2,11 +2,10 @@
 
 use bytes::Bytes;
 use proto::kv::{ErrorKind, KeyValue, RequestContext, ResponseHeader};
+use server_core::command::{Command, LogCommand, Outcome, OutcomeKind, Versioned};
+use server_core::types::LogIndex;
 
-use crate::command::{Command, LogCommand, Outcome, OutcomeKind, Versioned};
 use crate::driver::{Answered, Ask};
-use crate::types::LogIndex;
-
 use super::{Refusal, ReplyContext, check, mismatched};
 
 /// The result of a command that was applied.

@@ -4,8 +4,7 @@ use std::collections::HashMap;
 use std::time::Instant;
 
 use proto::kv::pipelined_request::Request;
-
-use crate::types::{GroupId, NodeId};
+use server_core::types::{GroupId, NodeId};
 
 use super::super::large_requests::Ticket;
 use super::super::router::RetryBudget;

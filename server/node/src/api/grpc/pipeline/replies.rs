@@ -9,7 +9,6 @@ use proto::client::{PipelineCut, PipelineSink};
 use proto::kv::pipelined_response::Response;
 
 use crate::driver::{AnswerSink, Answered, NodeError};
-
 use super::super::answers::{size_of_answer, size_of_response};
 use super::super::refusal::{Access, Refusal};
 use super::super::unread::{Account, Charge};

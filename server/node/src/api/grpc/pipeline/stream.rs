@@ -13,7 +13,6 @@ use tokio_stream::Stream;
 use tonic::{Status, Streaming};
 
 use crate::security::Caller;
-
 use super::super::router::{Api, PAUSE};
 use super::super::unread::Account;
 use super::work::Work;

@@ -12,14 +12,13 @@ use proto::kv::pipelined_response::Response;
 use proto::kv::{
     ErrorKind, PipelineRequest, PipelineResponse, PipelinedRequest, PipelinedResponse,
 };
+use server_core::shard::Shards;
+use server_core::types::GroupId;
 
 use crate::driver::AnswerSink;
 use crate::layers::Forwarded;
 use crate::metrics::Refused;
 use crate::security::Caller;
-use crate::shard::Shards;
-use crate::types::GroupId;
-
 use super::super::admission::Admitted;
 use super::super::large_requests::{Overload, Ticket};
 use super::super::operation;

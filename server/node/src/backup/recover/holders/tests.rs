@@ -3,16 +3,16 @@
 use std::path::Path;
 
 use bytes::Bytes;
+use server_core::command::Versioned;
+use server_core::shard::{MigrationStage, Placement, Sharding};
+use server_core::state_machine::Changes;
+use server_core::types::NodeId;
 
 use super::*;
 use crate::backup::new_cluster::{Origin, Plan};
 use crate::backup::recover::rebuild::REPLAY_CONFIG;
 use crate::backup::stopped_node::StoppedNode;
 use crate::backup::target::Target;
-use crate::command::Versioned;
-use crate::shard::{MigrationStage, Placement, Sharding};
-use crate::state_machine::Changes;
-use crate::types::NodeId;
 
 /// The last migration of a group and its segments; none if it took part in none.
 type Served = Option<(u64, Vec<Segment>)>;

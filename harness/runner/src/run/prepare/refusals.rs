@@ -24,7 +24,7 @@ pub fn check(spec: &RunSpec, description: &Adapter) -> Result<(), BadUsage> {
 }
 
 /// Refuses files that a run needs in a folder which the world has for itself.
-pub(super) fn check_visible<'a>(
+pub(in crate::run) fn check_visible<'a>(
     paths: impl Iterator<Item = &'a Path>,
     places: &sealed::FixedPlaces,
 ) -> Result<(), BadUsage> {

@@ -20,7 +20,7 @@ const NO_EVIDENCE: &str = "the system needs test commands, a client, or a progra
 
 /// The events without the waits for an assertion that saw none. A fault after the end of a singleton has
 /// met only those.
-pub(super) fn without_idle_waits<'a>(
+pub(in crate::run) fn without_idle_waits<'a>(
     events: &'a [Event],
     options: &ResolvedRun,
 ) -> Cow<'a, [Event]> {
@@ -41,7 +41,11 @@ pub(super) fn without_idle_waits<'a>(
 /// it needs a singleton that succeeded, or else a command or an assertion after the last heal. A program
 /// that has reported its assertions earlier counts if it still works then. The check
 /// `exercised-under-fault` covers the time before.
-pub(super) fn check(events: &[Event], faults: &[FaultRecord], has_final_check: bool) -> Check {
+pub(in crate::run) fn check(
+    events: &[Event],
+    faults: &[FaultRecord],
+    has_final_check: bool,
+) -> Check {
     let operations = pair(events);
     let mut failures = BTreeMap::new();
     for operation in operations.iter().filter(|operation| error(operation).is_some_and(is_failure))

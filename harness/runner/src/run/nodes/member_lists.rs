@@ -11,7 +11,7 @@ use platform::NodeId;
 use systems::{MemberList, System};
 use workloads::checker::{Check, Verdict};
 
-use super::replicas::NAME;
+use crate::run::nodes::replicas::NAME;
 
 /// Number of earlier lists of each group that are kept for nodes that lag.
 const KEPT: usize = 64;
@@ -34,7 +34,7 @@ struct Sighting {
 
 /// Compares the lists after the last operation. Returns an invalid check for a difference, and a valid one
 /// if the nodes have several groups and agree on them: the states of such nodes cannot be compared.
-pub(super) async fn compare(
+pub(in crate::run) async fn compare(
     system: &dyn System,
     nodes: &BTreeMap<NodeId, SocketAddr>,
 ) -> Option<Check> {
@@ -100,7 +100,7 @@ mod tests {
     use workloads::workload::Interface;
 
     use super::*;
-    use crate::run::phases::replicas;
+    use crate::run::nodes::replicas;
 
     /// The node at port `n` has the `n`th list. No node tells its keys.
     struct Listing(Vec<MemberList>);

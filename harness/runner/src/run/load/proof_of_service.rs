@@ -6,13 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::failure::Failure;
 use check::promise::Part;
 use report::combined::Clients;
 use report::effects::RunEffects;
 use report::words;
 use workloads::history::effect::{Effect, Effects};
 use workloads::history::{Event, EventKind};
+
+use crate::failure::Failure;
 
 /// Longest error in a sentence, in characters.
 const ERROR_MAX: usize = 200;
@@ -113,13 +114,13 @@ impl ProofOfService {
     }
 
     /// Keeps only the operations that are asked of one of these `nodes` in particular.
-    pub(super) fn only_on(mut self, nodes: &BTreeSet<String>) -> Self {
+    pub(in crate::run) fn only_on(mut self, nodes: &BTreeSet<String>) -> Self {
         self.missing.retain(|wanted| wanted.node.as_ref().is_some_and(|it| nodes.contains(it)));
         self
     }
 
     /// Notes the start of an operation that has time enough to complete before the limit.
-    pub(super) fn observe_invocation(&mut self, invocation: &Event) {
+    pub(in crate::run) fn observe_invocation(&mut self, invocation: &Event) {
         for wanted in self.missing.iter_mut().filter(|wanted| wanted.is_attempt(invocation)) {
             wanted.is_invoked = true;
         }
@@ -141,12 +142,12 @@ impl ProofOfService {
     }
 
     /// The workers of the workloads whose operations it lacks.
-    pub(super) fn awaited_workers(&self) -> Vec<Range<usize>> {
+    pub(in crate::run) fn awaited_workers(&self) -> Vec<Range<usize>> {
         self.missing.iter().map(|wanted| wanted.clients.workers()).collect()
     }
 
     /// The same for the operations that have not begun.
-    pub(super) fn untried_workers(&self) -> Vec<Range<usize>> {
+    pub(in crate::run) fn untried_workers(&self) -> Vec<Range<usize>> {
         self.missing
             .iter()
             .filter(|wanted| wanted.is_untried())

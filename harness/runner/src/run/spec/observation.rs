@@ -23,7 +23,7 @@ pub struct Observation {
 }
 
 impl Observation {
-    pub(super) fn read(&self) -> anyhow::Result<Observe> {
+    pub(in crate::run) fn read(&self) -> anyhow::Result<Observe> {
         let mut observe = Observe::default();
         observe.functions_from = self.functions_from;
         observe.has_details = self.has_details;
@@ -35,7 +35,7 @@ impl Observation {
     }
 }
 
-pub(super) fn write(folder: &Path, observed: &Observed) -> io::Result<()> {
+pub(in crate::run) fn write(folder: &Path, observed: &Observed) -> io::Result<()> {
     fs::write(folder.join(FILE), serde_json::to_vec(observed)?)
 }
 

@@ -50,7 +50,7 @@ pub fn check(run: &ResolvedRun) -> Result<(), BadUsage> {
 }
 
 /// The check `events` of a run that had these faults: whether the event of each step came.
-pub(super) fn check_events(run: &ResolvedRun, faults: &[FaultRecord]) -> Check {
+pub(in crate::run) fn check_events(run: &ResolvedRun, faults: &[FaultRecord]) -> Check {
     let steps = scenario::steps(&run.plan);
     let never_came = |position: &usize| {
         steps[*position].is_at_event() && triggered_at(&steps, *position, faults).is_none()
@@ -65,7 +65,10 @@ pub(super) fn check_events(run: &ResolvedRun, faults: &[FaultRecord]) -> Check {
 }
 
 /// The run to make instead of one that had these faults; none if no event can be replaced.
-pub(super) fn replacement(run: &ResolvedRun, faults: &[FaultRecord]) -> Option<ResolvedRun> {
+pub(in crate::run) fn replacement(
+    run: &ResolvedRun,
+    faults: &[FaultRecord],
+) -> Option<ResolvedRun> {
     let mut times = times(run.spec.near.as_deref()?).ok()?.into_iter();
     let steps = scenario::steps(&run.plan);
     let mut sentences = Vec::new();

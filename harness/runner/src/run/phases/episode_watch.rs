@@ -11,12 +11,12 @@ use systems::System;
 use tokio::time::{sleep, sleep_until, timeout};
 use workloads::checker::Check;
 
-use super::replica_watch::Compared;
+use crate::run::load::proof_under_load::ProofUnderLoad;
 use crate::run::load::scheduler::Timetable;
 use crate::run::nodes::cluster::Cluster;
-use crate::run::phases::proof_under_load::ProofUnderLoad;
 use crate::run::phases::recovery::{self, Recovery};
 use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::watchers::replica_watch::Compared;
 
 /// Time between a recovery and the postponed episode, in which `--bursts` can start operations.
 const NOTICE: Duration = Duration::from_millis(20);

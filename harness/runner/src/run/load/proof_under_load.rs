@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 use workloads::history::Event;
 
-use super::proof_of_service::{OVERTIME_MAX, OVERTIME_STEP, ProofOfService, Proved};
+use crate::run::load::proof_of_service::{OVERTIME_MAX, OVERTIME_STEP, ProofOfService, Proved};
 use crate::run::load::scheduler::{Demand, Timetable};
 
 pub(crate) struct ProofUnderLoad {
@@ -57,7 +57,7 @@ impl ProofUnderLoad {
     }
 
     /// Waits for the proof that `make` derives from the healthy events.
-    pub(super) async fn prove(
+    pub(in crate::run) async fn prove(
         &self,
         make: impl FnOnce(&[Event]) -> ProofOfService,
         limit: Duration,

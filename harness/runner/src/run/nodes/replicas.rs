@@ -13,7 +13,7 @@ use systems::{ReplicaState, System};
 use tokio::time::sleep;
 use workloads::checker::{Check, Verdict};
 
-pub(super) const NAME: &str = crate::failure::REPLICAS;
+pub(in crate::run) const NAME: &str = crate::failure::REPLICAS;
 /// Time limit for reading one state.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Time after which nodes that have told no state are not asked again.
@@ -61,7 +61,7 @@ pub async fn check(system: &dyn System, nodes: &BTreeMap<NodeId, SocketAddr>) ->
 }
 
 /// The nodes that tell the same state as `node`, if that is not its first state.
-pub(super) async fn equal_to(
+pub(in crate::run) async fn equal_to(
     system: &dyn System,
     nodes: &BTreeMap<NodeId, SocketAddr>,
     node: NodeId,

@@ -23,7 +23,7 @@ const SHIM_MANAGERS: [&str; 6] = ["asdf", "jenv", "mise", "nodenv", "pyenv", "rb
 const SHIM_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The PATH of a world with this `--search-path`.
-pub(super) fn with_usual(folders: &str) -> String {
+pub(in crate::run) fn with_usual(folders: &str) -> String {
     if folders.is_empty() { USUAL.to_owned() } else { format!("{folders}:{USUAL}") }
 }
 
@@ -51,7 +51,7 @@ pub fn apply(folders: &str, world: World) {
 
 /// The default of `--search-path`: the folders in which `path` finds these programs, in its order.
 /// Empty if the usual folders find the same.
-pub(super) fn needed(names: &BTreeSet<String>, path: &OsStr) -> String {
+pub(in crate::run) fn needed(names: &BTreeSet<String>, path: &OsStr) -> String {
     let folders: Vec<PathBuf> = env::split_paths(path).flat_map(std::path::absolute).collect();
     let usual: Vec<PathBuf> = env::split_paths(USUAL).collect();
     let mut needed = BTreeSet::new();

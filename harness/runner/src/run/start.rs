@@ -14,11 +14,12 @@ use platform::{Capabilities, Chosen, output};
 use record::program;
 use report::exit_code::Tally;
 
-use super::inherited;
+use crate::run::Finished;
 use crate::run::World;
 use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::process::ChosenPlatform;
+use crate::run::process::inherited;
 use crate::run::sealed_world;
-use crate::run::{ChosenPlatform, Finished};
 
 /// Makes one run in this process; none if it was stopped before its nodes served.
 pub fn run(options: ResolvedRun) -> anyhow::Result<Option<Finished>> {
@@ -27,7 +28,7 @@ pub fn run(options: ResolvedRun) -> anyhow::Result<Option<Finished>> {
         return sealed_world::run(&options);
     }
     let chosen = enter_platform(&options)?;
-    super::overtime::measure();
+    super::process::overtime::measure();
     log_to_stderr();
     Ok(runtime()?.block_on(crate::run::make(options, chosen))?)
 }
