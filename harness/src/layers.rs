@@ -53,7 +53,7 @@ const INNER: [Inner; 5] = [
         parent: &["run"],
         layers: &[
             &["start"],
-            &["sealed_world"],
+            &["simulation"],
             &["finished"],
             &["detection"],
             &["phases"],
@@ -79,7 +79,7 @@ const INNER: [Inner; 5] = [
         layers: &[
             &["start", "confirm", "merge", "spec"],
             &["driver"],
-            &["hunted", "simulated"],
+            &["hunted", "exploration"],
             &["source"],
             &["archive"],
             &["page", "summary"],
@@ -97,7 +97,7 @@ const INNER: [Inner; 5] = [
         layers: &[
             &["plain_etcd"],
             &["registry"],
-            &["command", "described", "description", "own_load"],
+            &["command", "adapted", "adapter_file", "own_load"],
             &[
                 "consul",
                 "etcd",
@@ -195,7 +195,9 @@ fn no_import_points_upwards() {
         for file in files_below(&root.join(parent.join("/")), usize::MAX).unwrap() {
             let module = module_of(file.strip_prefix(&root).unwrap());
             let is_exempt = module == parent
-                || module.iter().any(|part| part == "lib" || part.ends_with("tests"));
+                || module
+                    .iter()
+                    .any(|part| part == "lib" || part == "stored" || part.ends_with("tests"));
             if is_exempt || file.extension().is_none_or(|extension| extension != "rs") {
                 continue;
             }

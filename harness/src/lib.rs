@@ -31,7 +31,7 @@
 //! This crate is the thin top of the harness: the command line, the names that programs use, and the only
 //! code that links the built-in store. `ARCHITECTURE.md` draws the crates below it.
 
-mod cli;
+pub mod cli;
 #[cfg(all(test, feature = "store"))]
 mod documents;
 #[cfg(test)]
@@ -69,7 +69,7 @@ pub mod spec {
     pub use ::nemesis::plan::Program as FaultOrder;
     pub use ::platform::disk::DiskModel;
     pub use ::platform::{FabricChoice, PlatformChoice};
-    pub use ::report::figures::Limit;
+    pub use ::report::metrics::Limit;
     pub use ::systems::setup::SetupSpec;
     pub use ::systems::{FsyncMode, ReadMode, StorageMode};
 

@@ -5,31 +5,26 @@
 //! its `main` begins.
 
 use std::collections::BTreeMap;
-use std::os::unix::process::CommandExt;
-use std::process::{Command, Stdio};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 
-use nix::sys::prctl;
+use campaign::executor::child_runs::ChildRuns;
+use campaign::explain::Verbosity;
+use campaign::explain::shrink::{ShrinkSpec, shrink};
+use campaign::explain::why::{WhySpec, why};
+use campaign::search::{self, HuntSpec};
 use nix::sys::signal::{SigHandler, Signal, signal};
-use platform::own_process::own_binary;
-use report::exit_code::{Exit, Tally};
-use serde::de::DeserializeOwned;
+use report::exit_code::Tally;
+use runner::embedded::{CAN_RUN, TASK};
+use runner::run::RunSpec;
+use runner::run::command_line::{self, EMBEDDED};
+use runner::run::prepare::resolved::ResolvedRun;
+use runner::usage::{BadUsage, bad_usage};
 use serde::{Deserialize, Serialize};
 use systems::protocol::Protocol;
 use systems::{System, SystemOptions};
 use workloads::checker::CheckerInfo;
 use workloads::history::effect::{Effect, Effects};
 use workloads::workload::{Interface, Workload};
-use campaign::executor::child_runs::ChildRuns;
-use campaign::explain::Verbosity;
-use campaign::explain::shrink::{ShrinkSpec, Shrunk, shrink};
-use campaign::explain::why::{Explained, WhySpec, why};
-use campaign::search::{self, HuntSpec, Hunted};
-use runner::embedded::{CAN_RUN, TASK};
-use runner::run::command_line::{self, EMBEDDED};
-use runner::run::prepare::resolved::ResolvedRun;
-use runner::run::{Finished, RunSpec};
-use runner::usage::{BadUsage, bad_usage};
 
 use crate::cli::{guarded, unreadable_run};
 
@@ -45,7 +40,7 @@ pub struct Registry {
 }
 
 impl Registry {
-    /// Adds clients for the workloads of these interfaces. A description chooses them by
+    /// Adds clients for the workloads of these interfaces. An adapter file chooses them by
     /// `protocol = "NAME"` in `[client]`. The system needs `name`, `status` and `client` only.
     pub fn client(
         mut self,

@@ -4,16 +4,16 @@
 //! A [`Probe`] leads a type's `Deserialize` down one path, and reports what the type asks for there. So
 //! the types need no further derive, which every build would have to compile.
 
+use campaign::acceptance::Entry;
 use clap::CommandFactory;
 use expect_test::expect_file;
+use runner::run::RunSpec;
+use runner::scenario::Scenario;
 use serde::de::value::{BorrowedStrDeserializer, MapDeserializer, SeqDeserializer};
 use serde::de::{
     self, DeserializeOwned, DeserializeSeed, Deserializer, IntoDeserializer, MapAccess, Visitor,
 };
 use serde_json::{Map, Value, json};
-use campaign::acceptance::Entry;
-use runner::run::RunSpec;
-use runner::scenario::Scenario;
 
 /// Some types contain themselves.
 const DEPTH_MAX: usize = 8;
@@ -183,15 +183,15 @@ fn assert_stored(name: &str, mut schema: Value) {
 }
 
 #[test]
-fn the_schema_of_descriptions_is_current() {
-    let mut description = schema::<systems::Adapter>(&[]);
+fn the_schema_of_adapter_files_is_current() {
+    let mut adapter_file = schema::<systems::Adapter>(&[]);
     // These tables get their types after the file is read.
-    let fields = &mut description["properties"];
+    let fields = &mut adapter_file["properties"];
     fields["service"]["additionalProperties"] = json!({ "$ref": "#/properties/node" });
     fields["documented"]["items"] = schema::<Entry>(&[]);
     let entry = fields["documented"]["items"]["properties"].as_object_mut().unwrap();
     entry.retain(|name, _| !["system", "scenario", "finding"].contains(&name.as_str()));
-    assert_stored("description", description);
+    assert_stored("description", adapter_file);
 }
 
 #[test]

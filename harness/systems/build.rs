@@ -1,4 +1,4 @@
-//! Turns the descriptions of the built-in systems into the constants of `src/registry.rs`.
+//! Turns the adapter files of the built-in systems into the constants of `src/registry.rs`.
 
 use std::error::Error;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::{env, fs};
 
 use toml::Value;
 
-/// The files in `descriptions/` in the order of `list systems`, each with the cargo feature that its
+/// The files in `adapter_files/` in the order of `list systems`, each with the cargo feature that its
 /// protocol needs.
 const BUILT_IN: &[(&str, Option<&str>)] = &[
     ("store", Some("store")),
@@ -26,13 +26,13 @@ const BUILT_IN: &[(&str, Option<&str>)] = &[
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {
-    println!("cargo::rerun-if-changed=descriptions");
+    println!("cargo::rerun-if-changed=adapters");
     let mut texts = Vec::new();
     let mut entries = Vec::new();
     let mut missing = Vec::new();
     let mut upgradable = Vec::new();
     for &(name, feature) in BUILT_IN {
-        let path = format!("descriptions/{name}.toml");
+        let path = format!("adapters/{name}.toml");
         let text = fs::read_to_string(&path).map_err(|error| format!("{path}: {error}"))?;
         let file = Value::Table(text.parse().map_err(|error| format!("{path}: {error}"))?);
         // The other systems are a part of the harness, and have no programs of their own.
@@ -48,7 +48,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         texts.push((name, text));
     }
     entries.extend(
-        ["crate::command::ENTRY", "crate::described::running_cluster::ENTRY"].map(str::to_owned),
+        ["crate::command::ENTRY", "crate::adapted::running_cluster::ENTRY"].map(str::to_owned),
     );
 
     let out = env::var("OUT_DIR")?;
@@ -79,7 +79,7 @@ fn table<'a>(value: &'a Value, path: &str) -> Vec<(&'a String, &'a Value)> {
     field(value, path).and_then(Value::as_table).into_iter().flatten().collect()
 }
 
-/// The Rust expression for the `SystemEntry` of a description.
+/// The Rust expression for the `SystemEntry` of an adapter file.
 fn entry(name: &str, text: &str, file: &Value) -> String {
     let mut settings = table(file, "settings");
     // A parsed table is sorted by name, and the entry keeps the order of the file.
@@ -114,7 +114,7 @@ fn entry(name: &str, text: &str, file: &Value) -> String {
             client_settings: &{client_settings:?},
             check: |settings, nodes| check({name:?}, settings, nodes),
             promises: &{promises:?},
-            build: |options| described::build(built_in({name:?}), options),
+            build: |options| adapted::build(built_in({name:?}), options),
         }}"
     )
 }

@@ -16,7 +16,7 @@ use harness::workloads::generator::weighted::{Argument, WeightedGenerator, Weigh
 use harness::workloads::history::{Operation, Outcome};
 use harness::workloads::workload::{Expectation, Interface, Workload};
 use harness::{Finished, HuntSpec, NoVerdict, NodeId, Registry, RunSpec, ShrinkSpec, WhySpec};
-use test_runner::Requirement::{Python, SealedWorld};
+use test_runner::Requirement::{Python, Simulation};
 use test_runner::Test;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
@@ -32,12 +32,12 @@ fn main() {
     let tests = vec![
         Test::quick("a_correct_server_is_valid", &[Python], a_correct_server_is_valid),
         Test::quick("a_violation_is_a_result", &[Python], || a_violation_is_a_result(World::Real)),
-        Test::quick("a_sealed_violation_is_a_result", &[Python, SealedWorld], || {
+        Test::quick("a_simulated_violation_is_a_result", &[Python, Simulation], || {
             a_violation_is_a_result(World::Sealed);
         }),
         Test::ci(
             "a_search_and_its_explanations_are_values",
-            &[Python, SealedWorld],
+            &[Python, Simulation],
             a_search_and_its_explanations_are_values,
         ),
         Test::quick("a_refused_run_is_an_error_with_its_message", &[], a_refused_run_is_an_error),
@@ -46,7 +46,7 @@ fn main() {
 }
 
 /// A server that answers each connection with the next number.
-const DESCRIPTION: &str = r#"
+const ADAPTER_FILE: &str = r#"
 format = 2
 client.protocol = "tickets"
 settings.counter.values = ["saved", "forgotten"]
@@ -148,9 +148,9 @@ fn run(
     folder: &tempfile::TempDir,
     change: impl FnOnce(RunSpec) -> RunSpec,
 ) -> Result<Finished, NoVerdict> {
-    let description = folder.path().join("tickets.toml");
-    std::fs::write(&description, DESCRIPTION).unwrap();
-    let spec = RunSpec::new(description)
+    let adapter_file = folder.path().join("tickets.toml");
+    std::fs::write(&adapter_file, ADAPTER_FILE).unwrap();
+    let spec = RunSpec::new(adapter_file)
         .workload("tickets")
         .faults("kill")
         .nodes(1)
@@ -168,8 +168,8 @@ fn a_correct_server_is_valid() {
     let finished = run(&folder, |spec| spec).unwrap();
     finished.assert_valid();
     assert!(finished.summary().contains("Valid    distinct"), "{}", finished.summary());
-    let figures = finished.figures().unwrap();
-    let outage = format!("longest write outage {}", figures.write_outage.unwrap());
+    let metrics = finished.figures().unwrap();
+    let outage = format!("longest write outage {}", metrics.write_outage.unwrap());
     assert!(finished.summary().contains(&outage));
     assert!(finished.failures().is_empty());
     assert!(finished.folder.join("report.html").is_file());
@@ -189,11 +189,11 @@ fn a_violation_is_a_result(world: World) {
 
 fn a_search_and_its_explanations_are_values() {
     let folder = tempfile::tempdir().unwrap();
-    let description = folder.path().join("tickets.toml");
+    let adapter_file = folder.path().join("tickets.toml");
     let choices =
         "hunt.options = { workload = ['tickets'], faults = ['kill'], nodes = [1], rate = [10] }";
-    std::fs::write(&description, format!("{choices}\n{DESCRIPTION}")).unwrap();
-    let mut search = HuntSpec::new(description);
+    std::fs::write(&adapter_file, format!("{choices}\n{ADAPTER_FILE}")).unwrap();
+    let mut search = HuntSpec::new(adapter_file);
     search.settings = Some("counter=forgotten".to_owned());
     search.world = Some(World::Sealed);
     search.findings = Some(1);

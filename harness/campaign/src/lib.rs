@@ -15,4 +15,5 @@ pub mod outcome;
 pub mod render;
 pub mod scheduling;
 pub mod search;
+pub mod stored;
 pub mod suites;

@@ -18,7 +18,7 @@ use crate::spending::Spending;
 
 /// The location and format of a history.
 #[derive(Debug, Clone)]
-pub struct Source {
+pub(crate) struct Source {
     path: PathBuf,
     /// The files that are read one after the other, if `path` is the folder of a report of etcd.
     parts: Vec<PathBuf>,

@@ -61,7 +61,7 @@ struct Lab<'a> {
 
 /// Must be called while the process has one thread.
 pub fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
-    let file = args.file.or_beside(kept_test::description_of(&args.finding).as_deref());
+    let file = args.file.or_beside(kept_test::adapter_file_of(&args.finding).as_deref());
     let accepted = if file.path().exists() { file.read()? } else { Accepted::default() };
     let path = file.path().display();
     let given = KeptTest::find(&args.finding, &accepted, &file)?;
@@ -270,13 +270,13 @@ impl Lab<'_> {
         let spec = rerun::unchanged(run)?;
         let subject = Subject::resolve(&spec.system, spec.adapter.as_deref(), run)?;
         let mut specimen =
-            Isolation::new(run, &group.lead, &ExperimentSpace::new(&subject.description))?;
+            Isolation::new(run, &group.lead, &ExperimentSpace::new(&subject.adapter_file))?;
         output::note("repeating the run without each of its faults, and with other settings");
 
         for number in (1_u32..).take_while(|_| group.lead.signature.allows_experiments()) {
             let Err(wanted) = specimen.trigger() else { break };
             let spec = specimen.spec(&wanted);
-            if !ends_by(&spec, spec.is_sealed(), self.deadline) {
+            if !ends_by(&spec, spec.is_simulated(), self.deadline) {
                 break;
             }
             let request = Request::with_scenario(

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use campaign::comparison::nights::compare_nights;
 use campaign::comparison::{Group, compare_groups, page, text};
 use campaign::evaluation::Waivers;
-use campaign::suites::archive::figures_of;
+use campaign::suites::archive::metrics_of;
 use clap::Args;
 use platform::output;
 use report::exit_code::{Exit, Tally};
@@ -44,7 +44,7 @@ pub struct CompareArgs {
 /// Compares two nights or two groups of runs. Having nothing to compare is a failure.
 pub fn run(spec: &CompareSpec) -> anyhow::Result<Tally> {
     let CompareSpec { args, fail_on_regression, waivers } = spec;
-    let nights = figures_of(&args.a).zip(figures_of(&args.b));
+    let nights = metrics_of(&args.a).zip(metrics_of(&args.b));
     let nights = nights.filter(|(a, b)| a.cases.keys().any(|case| b.cases.contains_key(case)));
     let could_take_turns = nights.is_none();
     let comparison = match nights {

@@ -56,7 +56,7 @@ pub struct ConfirmArgs {
 
 /// Must be called while the process has one thread.
 pub fn run(args: &ConfirmArgs) -> anyhow::Result<Tally> {
-    let recorded = kept_test::description_of(&args.finding);
+    let recorded = kept_test::adapter_file_of(&args.finding);
     let chosen = args.adapter.clone().or_else(|| moved::in_this_checkout(recorded.as_deref()?));
     let file = args.accepted.or_beside(chosen.as_deref().or(recorded.as_deref()));
     let accepted = file.read()?;
@@ -71,10 +71,10 @@ pub fn run(args: &ConfirmArgs) -> anyhow::Result<Tally> {
     let spec = test.spec(chosen.as_deref())?;
     spec.adapter
         .iter()
-        .for_each(|description| output::note(&format!("testing {}", description.display())));
+        .for_each(|adapter_file| output::note(&format!("testing {}", adapter_file.display())));
     let subject = match Subject::resolve(&spec.system, spec.adapter.as_deref(), &args.out) {
         Ok(subject) => subject,
-        // `git bisect` must skip a commit that lacks a program of the description.
+        // `git bisect` must skip a commit that lacks a program of the adapter file.
         Err(BadUsage(reason)) => {
             return Ok(end(
                 &line("result", &format!("not confirmed: {reason}")),
@@ -88,7 +88,7 @@ pub fn run(args: &ConfirmArgs) -> anyhow::Result<Tally> {
     }
     let oracle = Oracle {
         wanted,
-        accepted: accepted.and_documented(&subject.description)?,
+        accepted: accepted.and_documented(&subject.adapter_file)?,
         faults: FaultEffects::Required,
     };
     let began = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ");

@@ -1,4 +1,4 @@
-//! The subcommand `debug`: repeats a sealed run up to a time or a function, and attaches gdb.
+//! The subcommand `debug`: repeats a simulated run up to a time or a function, and attaches gdb.
 
 use std::ffi::OsString;
 use std::fs;
@@ -18,11 +18,11 @@ use report::exit_code::Tally;
 use report::recorded_run::{self, RecordedRun};
 use report::words;
 use runner::run::records::own_files;
-use runner::run::sealed_world::kept_files;
-use runner::run::sealed_world::{self, repetition};
+use runner::run::simulation::kept_files;
+use runner::run::simulation::{self, repetition};
 use runner::usage::{self, BadUsage};
-use sealed::FixedPlaces;
-use sealed::halt::{HALTED, Halt, Halted};
+use tracer::FixedPlaces;
+use tracer::halt::{HALTED, Halt, Halted};
 
 /// Time between two looks whether the world has halted.
 const LOOK: Duration = Duration::from_millis(50);
@@ -71,7 +71,7 @@ fn place(text: &str) -> Result<Place, String> {
 /// Must be called while the process has one thread.
 pub fn run(args: &DebugArgs) -> anyhow::Result<Tally> {
     let info = recorded_run::info(&args.run)?;
-    sealed_world::check_run(&args.run, &info)?;
+    runner::run::prepare::refusals::check_run(&args.run, &info)?;
     let facts = RecordedRun::read(&args.run)?.facts;
     let began = facts.began_at.context("the run has no start time")?;
     let halt = halt(args, began)?;
@@ -184,7 +184,7 @@ fn attach(
     // gdb cannot enter the namespaces of the world, so it gets the same files outside.
     let outside = |link: &str| {
         fs::read_link(format!("/proc/{process}/{link}"))
-            .map(|path| sealed_world::on_machine(places, &path))
+            .map(|path| simulation::on_machine(places, &path))
     };
     let mut root = outside("root")?;
     // Only the world has the project's libraries at the paths by which the process knows them.

@@ -1,11 +1,11 @@
-//! The subcommand `describe`: prints the description of a built-in system, or that of a compose file.
+//! The subcommand `describe`: prints the adapter file of a built-in system, or that of a compose file.
 
 use std::path::Path;
 
 use platform::output;
 use report::exit_code::Tally;
 use runner::usage::{BadUsage, unknown};
-use systems::{SYSTEMS, description_text, explain_compose_file};
+use systems::{SYSTEMS, adapter_file_text, explain_compose_file};
 
 /// Options of `describe`.
 #[derive(Debug, clap::Args)]
@@ -15,7 +15,7 @@ pub struct DescribeArgs {
 }
 
 pub fn run(DescribeArgs { system }: &DescribeArgs) -> anyhow::Result<Tally> {
-    match description_text(system) {
+    match adapter_file_text(system) {
         Some(text) => output::result(text),
         None if system.contains(['.', '/']) => {
             let path = std::path::absolute(Path::new(system))?;
@@ -24,8 +24,8 @@ pub fn run(DescribeArgs { system }: &DescribeArgs) -> anyhow::Result<Tally> {
         }
         None => {
             let names = SYSTEMS.iter().map(|entry| entry.name);
-            let described = names.filter(|name| description_text(name).is_some());
-            return Err(unknown("built-in system", system, described).into());
+            let adapted = names.filter(|name| adapter_file_text(name).is_some());
+            return Err(unknown("built-in system", system, adapted).into());
         }
     }
     Ok(Tally::done())

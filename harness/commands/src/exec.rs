@@ -25,7 +25,7 @@ pub struct ExecArgs {
 }
 
 /// The exit status of another program, which the harness passes on as its own.
-pub(crate) struct ProgramStatus(pub(crate) i32);
+pub struct ProgramStatus(pub i32);
 
 /// Runs a command that can reach the nodes of the run.
 ///

@@ -1,4 +1,4 @@
-//! The subcommand `init`: writes the built-in example to a folder, as the start of a description.
+//! The subcommand `init`: writes the built-in example to a folder, as the start of an adapter file.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use platform::output;
 use report::exit_code::Tally;
-use runner::bundled::{self, DESCRIPTION_FILE, Language};
+use runner::bundled::{self, ADAPTER_FILE_NAME, Language};
 use runner::run::command_line;
 use runner::usage::BadUsage;
 
@@ -66,7 +66,7 @@ fn next_commands(args: &InitArgs) -> Vec<String> {
         false => format!("(cd {} && {build})", command_line::quoted(args.folder.as_os_str())),
     });
     let program = command_line::program();
-    let file = shown(&args.folder, DESCRIPTION_FILE);
+    let file = shown(&args.folder, ADAPTER_FILE_NAME);
     let commands = [
         format!("{program} doctor --adapter {file}"),
         format!("{program} hunt --adapter {file} --findings 1"),

@@ -134,15 +134,15 @@ fn rows(table: Table, store: StoreRows) -> Vec<(String, String)> {
 /// The parameters of a system's `--setup`. Those of the default system are listed under `run`.
 fn parameters(system: &SystemEntry) -> Vec<(String, String)> {
     let owner = if system.name == DEFAULT_SYSTEM { "run" } else { system.name };
-    let description = systems::description(system.name).unwrap_or_default();
-    description.parameters().iter().map(|parameter| parameter.row(owner)).collect()
+    let adapter_file = systems::adapter_file(system.name).unwrap_or_default();
+    adapter_file.parameters().iter().map(|parameter| parameter.row(owner)).collect()
 }
 
 fn about_scenario(bundled: &BundledScenario) -> String {
     Scenario::read(Path::new(bundled.name)).map_or(String::new(), |scenario| scenario.about)
 }
 
-/// Description of the system, and whether it is installed.
+/// Adapter file of the system, and whether it is installed.
 fn about_system(system: &SystemEntry) -> String {
     let here = match (system.version)() {
         Ok(version) if version.is_empty() => format!("installed: {}", runner::host::commit()),

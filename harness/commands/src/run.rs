@@ -7,15 +7,15 @@ use runner::run::prepare::fit::{note_omitted_faults, omitted_faults};
 use runner::run::prepare::resolved::ResolvedRun;
 use runner::run::prepare::warnings::{options_without_effect, unread_replicas, warning};
 use runner::run::start;
-use runner::run::{RunSpec, sealed_world};
+use runner::run::{RunSpec, simulation};
 
 /// Makes one run, or several. Must be called while the process has one thread.
 pub fn run(spec: RunSpec) -> anyhow::Result<Tally> {
     let mut run = ResolvedRun::resolve_own(spec)?;
-    if run.spec.is_sealed() && run.spec.runs == 1 && sealed_world::is_inside() {
+    if run.spec.is_simulated() && run.spec.runs == 1 && simulation::is_inside() {
         return start::run_inside(run);
     }
-    note_omitted_faults(&omitted_faults(&run.description(), &run.spec.faults));
+    note_omitted_faults(&omitted_faults(&run.adapter_file(), &run.spec.faults));
     for option in options_without_effect(&run) {
         output::note(&format!("warning: {}", warning(&run, option)));
     }

@@ -1,4 +1,4 @@
-//! `harness sealed-check`: makes pairs of runs with the same seed in sealed worlds, under load, and
+//! `harness sealed-check`: makes pairs of runs with the same seed in simulations, under load, and
 //! compares their system calls.
 
 use std::ffi::OsString;
@@ -18,7 +18,7 @@ use report::words;
 use runner::failure::FaultEffects;
 use runner::run::prepare::subject::Subject;
 use runner::run::records::own_files;
-use runner::run::sealed_world::repetition;
+use runner::run::simulation::repetition;
 use runner::run::{RunSpec, World};
 use runner::usage::{BadUsage, duration};
 

@@ -11,9 +11,9 @@ use clap::Args;
 use platform::output;
 use report::exit_code::Tally;
 use report::recorded_run::RecordedRun;
-use runner::run::sealed_world::{self, repetition};
+use runner::run::simulation::repetition;
 use runner::usage::{BadUsage, moment};
-use sealed::events::PACKETS;
+use tracer::events::PACKETS;
 
 /// Number of callers in a line on the terminal.
 const CALLERS: usize = 3;
@@ -31,7 +31,7 @@ pub struct TraceArgs {
 /// Must be called while the process has one thread.
 pub fn run(args: &TraceArgs) -> anyhow::Result<Tally> {
     let run = RecordedRun::read(&args.run)?;
-    sealed_world::check_run(&args.run, &run.info)?;
+    runner::run::prepare::refusals::check_run(&args.run, &run.info)?;
     if let Some(late) = args.at.iter().find(|at| at.as_nanos() > run.facts.end.into()) {
         let end = report::words::moment(run.facts.end);
         bail!(BadUsage(format!("--at {late:?}: the run ends at {end}")));

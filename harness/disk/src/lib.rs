@@ -6,7 +6,7 @@
 //! power loss ── reverts what is left, or a part that the model allows ──> LossReport
 //! ```
 //!
-//! Two platforms use it: the file system (FUSE) of real runs, and the tracer of sealed worlds,
+//! Two platforms use it: the file system (FUSE) of real runs, and the tracer of simulations,
 //! which sees the same operations as system calls.
 //!
 //! Invariant: synced data survives every power loss. The undo log is limited; changes beyond the

@@ -194,7 +194,7 @@ impl Cache {
             }
         }
         let config = manifest.configuration.config().clone().unwrap_or_default();
-        // Through a value, whose keys are sorted, so that every machine gives a sealed world the same bytes.
+        // Through a value, whose keys are sorted, so that every machine gives a simulation the same bytes.
         let mut config = serde_json::to_value(config)?;
         config.sort_all_objects();
         fs::write(draft.join(CONFIG), config.to_string())?;

@@ -10,7 +10,7 @@ use crate::Bind;
 use crate::context::shared_folder;
 use crate::enter::NAME_FILES;
 
-/// The entries that a sealed world itself has in /mnt, without their numbers.
+/// The entries that a simulation itself has in /mnt, without their numbers.
 const OF_THE_WORLD: [&str; 8] =
     ["bin", "clock-", "etc", "home", "images", "run", "stand-in-", "tmp"];
 /// Most entries that are looked at.
@@ -39,7 +39,7 @@ fn changes_in(layer: &Path) -> Bind {
     Bind { inside: "/".into(), outside: layer.join("upper") }
 }
 
-/// The files that programs have created in /mnt of a sealed world, which every container shares.
+/// The files that programs have created in /mnt of a simulation, which every container shares.
 fn strays() -> Vec<Bind> {
     let entries =
         shared_folder().and_then(|folder| folder.read_dir().ok()).into_iter().flatten().flatten();

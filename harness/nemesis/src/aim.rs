@@ -40,7 +40,7 @@ enum Reach {
     Group,
     /// All that are not spared, unless its step names a service.
     Network,
-    /// Those that clients talk to, because the description's operators and positions are theirs.
+    /// Those that clients talk to, because the adapter file's operators and positions are theirs.
     Served,
 }
 

@@ -19,7 +19,7 @@ pub enum FaultClass {
     Snapshot,
     /// An operator moves the leadership.
     Transfer,
-    /// A `[[fault]]` of the description.
+    /// A `[[fault]]` of the adapter file.
     Command,
     /// Nodes are killed.
     Restart,

@@ -45,7 +45,7 @@ pub trait NodeControl: Send + Sync {
     /// Hears that a fault is about to begin.
     fn note_fault(&self) {}
 
-    /// The time that a node may take to end, if its description says so.
+    /// The time that a node may take to end, if its adapter file says so.
     fn stop_timeout(&self, _node: NodeId) -> Option<Duration> {
         None
     }
@@ -133,7 +133,7 @@ pub trait NodeControl: Send + Sync {
         Err(no_admin("list the members"))
     }
 
-    /// Gives an operator command once. Returns a description of its result.
+    /// Gives an operator command once. Returns an adapter file of its result.
     fn administer(&self, _group: u32, action: AdminAction) -> Result<String, AdminError> {
         Err(no_admin(action))
     }
@@ -156,12 +156,12 @@ pub trait NodeControl: Send + Sync {
         &[]
     }
 
-    /// Each `[[fault]]` of the description.
+    /// Each `[[fault]]` of the adapter file.
     fn own_faults(&self) -> Vec<OwnFault> {
         self.fault_commands().iter().cloned().map(OwnFault::from).collect()
     }
 
-    /// Gives an administrative command of the description once. Returns a description of its result.
+    /// Gives an administrative command of the adapter file once. Returns an adapter file of its result.
     fn run_command(&self, _name: &str, _target: NodeId) -> Result<String, String> {
         Err(NO_ADMIN.to_owned())
     }
@@ -287,7 +287,7 @@ impl FaultContext<'_> {
         self.known_leader().or_else(|| self.aim.and_then(|_| drawn()))
     }
 
-    /// The same without a stand-in, so that no description calls a stateless replica the leader.
+    /// The same without a stand-in, so that no adapter file calls a stateless replica the leader.
     pub(super) fn known_leader(&self) -> Option<NodeId> {
         match self.aim {
             None => self.control.leader(),

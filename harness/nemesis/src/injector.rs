@@ -147,7 +147,7 @@ impl Injector {
         records
     }
 
-    /// Short descriptions of the active faults.
+    /// Short adapter files of the active faults.
     pub fn in_force(&self) -> Vec<String> {
         self.active().values().map(|active| active.record.description.clone()).collect()
     }

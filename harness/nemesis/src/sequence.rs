@@ -15,9 +15,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 use platform::NodeId;
-use sealed::requests::{self, Request};
-use sealed::triggers::Whose;
 use tokio::sync::watch;
+use tracer::requests::{self, Request};
+use tracer::triggers::Whose;
 
 use crate::faults::{names_same, strike};
 use crate::plan::PlannedFault;
@@ -358,7 +358,7 @@ impl Sequence {
         let mut state = self.state.lock();
         let Some(progress) = state.progress.get_mut(index) else { return };
         progress.is_over = true;
-        // Reading the clock would move the times of a sealed run without episodes.
+        // Reading the clock would move the times of a simulated run without episodes.
         if progress.has_begun && !self.episodes.is_empty() {
             state.unconfirmed = Some(Healed { time: now() });
         }

@@ -71,8 +71,9 @@ impl Injector {
             if self.control.has_restart_policies() {
                 scope.spawn(move || self.follow_restart_policies(&served));
             }
-            let is_sealed = self.platform.name() == "sealed";
-            let mut strikes = is_sealed.then(|| scope.spawn(move || self.follow_strikes(record)));
+            let is_simulated = self.platform.name() == "sealed";
+            let mut strikes =
+                is_simulated.then(|| scope.spawn(move || self.follow_strikes(record)));
             let mut end_strikes = || {
                 self.sequence.end();
                 if let Some(Err(panic)) =

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use platform::NodeId;
-use sealed::triggers::{Scope, Trigger};
+use tracer::triggers::{Scope, Trigger};
 
 use crate::aim::{in_service, split_service, with_service};
 use crate::fault::{ClusterShape, Fault, FaultKind};
@@ -46,7 +46,7 @@ pub enum Target {
     Same,
     /// Nodes by name. Only a partition has several groups.
     Nodes(Vec<Vec<NodeId>>),
-    /// The nodes of an event in a sealed world, at which the fault begins.
+    /// The nodes of an event in a simulation, at which the fault begins.
     Event(Trigger),
     /// The link from one node to another.
     Link(NodeId, NodeId),
@@ -172,7 +172,7 @@ impl FaultSpec {
                 trigger.is_torn = false;
                 // The tracer cannot pause a node before a sync.
                 trigger.is_after |=
-                    *kind == crate::faults::PAUSE && trigger.kind == sealed::events::Kind::Sync;
+                    *kind == crate::faults::PAUSE && trigger.kind == tracer::events::Kind::Sync;
                 FaultSpec::new(kind, Target::Event(trigger))
             }
             Target::Nodes(groups) => FaultSpec::new(kind, Target::Nodes(groups[..1].to_vec())),

@@ -1,4 +1,4 @@
-//! Records and heals the faults that the tracer of a sealed world begins at events.
+//! Records and heals the faults that the tracer of a simulation begins at events.
 //!
 //! ```text
 //! tracer ── Struck ──> thread: record, hold the nodes ── wait ── heal, record
@@ -12,17 +12,17 @@ use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
 use platform::NodeId;
-use sealed::events::Kind;
-use sealed::requests::{self, Request};
-use sealed::triggers::{Effect, Hit, Scope, Struck};
 use serde_json::json;
+use tracer::events::Kind;
+use tracer::requests::{self, Request};
+use tracer::triggers::{Effect, Hit, Scope, Struck};
 
 use crate::context::Observation;
 use crate::faults::{kind_of, losses};
 use crate::injector::{Injector, note, planned_record, skipped};
 use crate::record::{EVENT, FaultRecord};
 
-/// Most characters of the name of an event in a description.
+/// Most characters of the name of an event in an adapter file.
 const NAME_MAX: usize = 120;
 
 impl Injector {

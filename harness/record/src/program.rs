@@ -1,6 +1,6 @@
 //! How texts for people name this program, which is installed under another name than it is built.
 //!
-//! Messages and hints use [`command`]. Static texts, and those from inside of a sealed world or an
+//! Messages and hints use [`command`]. Static texts, and those from inside of a simulation or an
 //! image, name only the subcommand: "see `doctor`".
 
 use std::ffi::{OsStr, OsString};

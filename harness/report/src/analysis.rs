@@ -12,8 +12,8 @@ use crate::assertions::Assertions;
 use crate::checklist::{ASSERTIONS, BASELINE, CONTROL, CONTROL_FILE, CRASH};
 use crate::effects::RunEffects;
 use crate::exit_code::{Exit, Tally};
-use crate::figures::script_fields::ScriptFields;
-use crate::figures::{Figures, Measurement, Recording, Scope};
+use crate::metrics::script_fields::ScriptFields;
+use crate::metrics::{Measurement, Metrics, Recording, Scope};
 use crate::numbers::{FaultRecovery, RecoveryOutcome};
 use crate::results::{FORMAT, Results, RunFacts, RunInfo};
 use crate::{
@@ -47,7 +47,7 @@ pub struct Judged<'a> {
 }
 
 impl<'a> Judged<'a> {
-    /// Adds the figures to results that were made earlier.
+    /// Adds the metrics to results that were made earlier.
     pub(crate) fn again(folder: &Path, recording: Recording<'a>, results: &Results) -> Judged<'a> {
         let measurement = Measurement::in_folder(folder, recording);
         Judged { results: results.clone(), recording, measurement, warning: None }
@@ -61,17 +61,18 @@ impl Serialize for Judged<'_> {
         struct File<'a> {
             #[serde(flatten)]
             results: &'a Results,
-            figures: &'a Figures,
+            #[serde(rename = "figures")]
+            metrics: &'a Metrics,
             #[serde(flatten)]
             for_scripts: ScriptFields<'a>,
         }
         let Judged { results, measurement, .. } = self;
-        File { results, figures: &measurement.figures, for_scripts: ScriptFields::new(measurement) }
+        File { results, metrics: &measurement.metrics, for_scripts: ScriptFields::new(measurement) }
             .serialize(serializer)
     }
 }
 
-/// Like [`analyze`], and keeps the figures.
+/// Like [`analyze`], and keeps the metrics.
 pub fn judge<'a>(
     folder: Option<&Path>,
     recording: Recording<'a>,
@@ -131,11 +132,11 @@ pub fn judge<'a>(
         operations: counts,
         faults: fault_counts,
         coverage: coverage::coverage(&operations, faults, &facts.roles, facts.end),
-        fault_recoveries: measurement.figures.faults.iter().map(FaultRecovery::of).collect(),
+        fault_recoveries: measurement.metrics.faults.iter().map(FaultRecovery::of).collect(),
         fault_windows: windows,
         facts: facts.clone(),
     };
-    results.summary = summary(folder, recording, &results, &measurement.figures);
+    results.summary = summary(folder, recording, &results, &measurement.metrics);
     results.summary.extend(assertions.unevaluated().map(|sentence| format!(" {sentence}.")));
     Judged { results, recording, measurement, warning: assertions.warning() }
 }
@@ -163,7 +164,7 @@ fn summary(
     folder: Option<&Path>,
     Recording { run, facts, events, faults }: Recording<'_>,
     results: &Results,
-    figures: &Figures,
+    metrics: &Metrics,
 ) -> String {
     let mut sentences = Vec::new();
     if let Some(failure) = facts.harness_failures.first() {
@@ -186,7 +187,7 @@ fn summary(
     }
     let model = disk_losses::needed_model(results, faults);
     sentences.extend(model.map(|model| format!("The finding {model}")));
-    sentences.push(setting(run, facts, results, figures));
+    sentences.push(setting(run, facts, results, metrics));
     if run.system == "external" {
         sentences.push("The processes and logs of the nodes were not checked".to_owned());
     }
@@ -264,8 +265,8 @@ fn circumstances(explained: &[CounterexampleOperation], results: &Results) -> Op
     ))
 }
 
-fn setting(run: &RunInfo, facts: &RunFacts, results: &Results, figures: &Figures) -> String {
-    let served = figures.row(&Scope::default()).map_or("no operation".to_owned(), |row| {
+fn setting(run: &RunInfo, facts: &RunFacts, results: &Results, metrics: &Metrics) -> String {
+    let served = metrics.row(&Scope::default()).map_or("no operation".to_owned(), |row| {
         format!(
             "{} of {}",
             words::share(row.served, row.due),
@@ -297,7 +298,7 @@ fn setting(run: &RunInfo, facts: &RunFacts, results: &Results, figures: &Figures
     format!(
         "{}{with} served {served} in {} {under}{stopped}",
         words::counted(u64::from(run.nodes), "node"),
-        words::duration(figures.load_end.saturating_sub(facts.workload_start)),
+        words::duration(metrics.load_end.saturating_sub(facts.workload_start)),
     )
 }
 

@@ -4,7 +4,7 @@
 use workloads::checker::{Check, Verdict};
 
 use crate::exit_code::Exit;
-use crate::figures::Figures;
+use crate::metrics::Metrics;
 use crate::numbers::FaultCounts;
 use crate::results::Results;
 use crate::{combined, words};
@@ -14,9 +14,9 @@ const LINEARIZABLE: &str = "linearizable";
 const KINDS_MAX: usize = 3;
 
 /// The whole sentence, without a full stop.
-pub(crate) fn sentence(results: &Results, figures: &Figures) -> String {
+pub(crate) fn sentence(results: &Results, metrics: &Metrics) -> String {
     let faults =
-        words::list(&Vec::from_iter([faults(results)].into_iter().chain(changes(figures))));
+        words::list(&Vec::from_iter([faults(results)].into_iter().chain(changes(metrics))));
     format!("{} under {faults}", of_history(results))
 }
 
@@ -75,7 +75,7 @@ pub(crate) fn faults(results: &Results) -> String {
 }
 
 /// Such as `19 leader changes`; none if no leader change was seen.
-pub(crate) fn changes(figures: &Figures) -> Option<String> {
-    let count = figures.asked?.leader_changes.filter(|count| *count > 0)?;
+pub(crate) fn changes(metrics: &Metrics) -> Option<String> {
+    let count = metrics.asked?.leader_changes.filter(|count| *count > 0)?;
     Some(words::counted(count, "leader change"))
 }

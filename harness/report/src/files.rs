@@ -10,8 +10,8 @@ use thiserror::Error;
 use workloads::history::Event;
 
 use crate::analysis::Judged;
-use crate::figures::costs;
-use crate::figures::{Recording, interval_log};
+use crate::metrics::costs;
+use crate::metrics::{Recording, interval_log};
 use crate::results::{Results, RunFacts, RunInfo};
 
 use crate::{html, junit, node_log};
@@ -84,7 +84,7 @@ pub fn write_results(
     write_judged(folder, &Judged::again(folder, Recording { run, facts, events, faults }, results))
 }
 
-/// The same for a run whose figures are at hand.
+/// The same for a run whose metrics are at hand.
 pub fn write_judged(folder: &Path, judged: &Judged<'_>) -> Result<PathBuf, WriteError> {
     let Judged { results, recording: Recording { run, facts, faults, .. }, measurement, .. } =
         judged;

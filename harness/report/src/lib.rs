@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! history, faults, facts, checks ──> analysis ──> Results ──┬─> terminal   the last lines of a run
-//!                                    (figures,              ├─> junit      junit.xml
+//!                                    (metrics,              ├─> junit      junit.xml
 //!                                     run_checks)           ├─> html       report.html
 //!                                                           └─> files      run directory
 //! live: one line while the run goes on
@@ -25,8 +25,6 @@ pub mod coverage;
 pub mod disk_losses;
 pub mod effects;
 pub mod exit_code;
-mod figure_lines;
-pub mod figures;
 pub mod files;
 pub mod fixtures;
 mod foreign_answer;
@@ -35,6 +33,8 @@ pub mod junit;
 pub mod latency;
 pub mod live;
 pub mod measure;
+mod metric_lines;
+pub mod metrics;
 pub mod node_log;
 pub mod numbers;
 pub mod operations;

@@ -3,7 +3,7 @@
 use record::FaultOutcome;
 use serde::{Deserialize, Serialize};
 
-use crate::figures::FaultFigures;
+use crate::metrics::FaultMetrics;
 
 /// Outcomes of the operations of one function.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,7 +40,7 @@ pub struct FaultWindow {
     pub index: u64,
     /// `partition`, `kill`, ...
     pub kind: String,
-    /// Description of the fault.
+    /// Adapter file of the fault.
     pub description: String,
     /// Its outcome: installed or indeterminate.
     pub outcome: FaultOutcome,
@@ -58,12 +58,12 @@ pub struct FaultWindow {
 pub struct FaultRecovery {
     /// The fault's position in the schedule.
     pub index: u64,
-    /// The time of [`FaultFigures::recovery`], which may be a lower bound.
+    /// The time of [`FaultMetrics::recovery`], which may be a lower bound.
     pub time: Option<u64>,
 }
 
 impl FaultRecovery {
-    pub(crate) fn of(fault: &FaultFigures) -> FaultRecovery {
+    pub(crate) fn of(fault: &FaultMetrics) -> FaultRecovery {
         FaultRecovery { index: fault.index, time: fault.recovery.map(|recovery| recovery.time) }
     }
 }

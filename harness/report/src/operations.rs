@@ -83,7 +83,7 @@ fn value_text(value: &Value) -> String {
     words::shorten(&text, 60)
 }
 
-/// The operations that figures count. The waits for assertions beside a singleton driver are Breakwater's own.
+/// The operations that metrics count. The waits for assertions beside a singleton driver are Breakwater's own.
 pub(crate) fn measured(mut operations: Vec<TimedOperation<'_>>) -> Vec<TimedOperation<'_>> {
     if operations.iter().any(|operation| operation.invocation.f == SINGLETON) {
         operations.retain(|operation| operation.invocation.f != ASSERT);

@@ -51,6 +51,11 @@ impl RecordedWorkload {
         let required = Vec::from_iter(self.required.into_iter().map(|f| &*f.leak()));
         let name = name.to_owned().leak();
         let about = self.about.leak();
-        Box::leak(Box::new(Workload::described(name, about, required.leak(), expectations.leak())))
+        Box::leak(Box::new(Workload::of_adapter_file(
+            name,
+            about,
+            required.leak(),
+            expectations.leak(),
+        )))
     }
 }

@@ -11,7 +11,7 @@ use workloads::history::jsonl::read_events;
 use workloads::history::{Event, ReadError, TruncatedTail};
 use workloads::workload::Workload;
 
-use crate::figures::Figures;
+use crate::metrics::Metrics;
 use crate::own_workload::{self, RecordedWorkload};
 use crate::results::{Results, RunFacts, RunInfo};
 
@@ -129,13 +129,14 @@ pub fn results(folder: &Path) -> Result<Results, ReadRunError> {
     read_json(&folder.join("results.json"))
 }
 
-/// Reads the figures in `results.json`; none if an earlier release wrote the file.
-pub fn figures(folder: &Path) -> Result<Option<Figures>, ReadRunError> {
+/// Reads the metrics in `results.json`; none if an earlier release wrote the file.
+pub fn metrics(folder: &Path) -> Result<Option<Metrics>, ReadRunError> {
     #[derive(serde::Deserialize)]
     struct File {
-        figures: Option<Figures>,
+        #[serde(rename = "figures")]
+        metrics: Option<Metrics>,
     }
-    read_json(&folder.join("results.json")).map(|file: File| file.figures)
+    read_json(&folder.join("results.json")).map(|file: File| file.metrics)
 }
 
 /// The file with the checks that were made on the running nodes, and not on the history.

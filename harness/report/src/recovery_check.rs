@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use workloads::checker::{Check, Verdict};
 use workloads::history::EventKind;
 
-use crate::figures::{Measurement, Pacing};
+use crate::metrics::{Measurement, Pacing};
 use crate::numbers::{Recovery, RecoveryOutcome};
 use crate::operations::TimedOperation;
 use crate::results::RunFacts;
@@ -18,7 +18,7 @@ pub(crate) fn judge(
     measurement: &Measurement<'_>,
     operations: &[TimedOperation<'_>],
 ) -> Recovery {
-    let faults = &measurement.figures.faults;
+    let faults = &measurement.metrics.faults;
     let last = faults.iter().max_by_key(|fault| fault.end).and_then(|fault| fault.recovery);
     let time = facts.recovery.map(|probed| last.map_or(probed, |last| last.time));
     // Some setups extend the limit, which is named only if a recovery has needed that.
@@ -88,7 +88,7 @@ pub(crate) fn excuse_starved(
     let load = &measurement.load;
     let has_missed_at_end = facts.recovery.is_none_or(|time| time > facts.recovery_limit);
     let at_end = facts.final_heal.filter(|_| has_missed_at_end).map(|heal| heal..facts.end);
-    let outages = measurement.figures.faults.iter().filter_map(|fault| fault.recovery);
+    let outages = measurement.metrics.faults.iter().filter_map(|fault| fault.recovery);
     let late = outages.filter(|outage| outage.at_least > recovery.limit);
     let mut missed = late.map(|outage| outage.start..outage.start + outage.at_least).chain(at_end);
     // A crash explains a missed recovery, however busy the machine was.

@@ -8,7 +8,7 @@ use serde_json::Value;
 use workloads::checker::{Check, Verdict};
 
 use crate::coverage::CoverageCell;
-use crate::figures::leader_of;
+use crate::metrics::leader_of;
 use crate::numbers::{FaultCounts, FaultRecovery, FaultWindow, FunctionCounts, Recovery};
 
 /// Version of `run.json`, `results.json` and `schedule.jsonl`.
@@ -73,15 +73,15 @@ const STORE_OPTIONS: &[&str] = &["storage", "shards", "snapshot_entries", "setup
 
 /// The entry of [`RunInfo::options`] with the `name` and the `version` of the system, and the options
 /// that it `ignores`.
-pub const DESCRIPTION: &str = "description";
+pub const ADAPTER_FILE: &str = "description";
 /// The keys there of its services, and of the sentences about what a run could not do as described.
 pub const SERVICES: &str = "services";
 /// See [`SERVICES`].
 pub const REMARKS: &str = "remarks";
-/// The entry of [`DESCRIPTION`] with the limits of all runs of the system.
+/// The entry of [`ADAPTER_FILE`] with the limits of all runs of the system.
 pub const LIMITS: &str = "limits";
 
-/// Whether an option has no effect on this system, in a run that was recorded without [`DESCRIPTION`].
+/// Whether an option has no effect on this system, in a run that was recorded without [`ADAPTER_FILE`].
 pub fn ignores_option(system: &str, option: &str) -> bool {
     match system {
         "store" => false,
@@ -93,7 +93,7 @@ pub fn ignores_option(system: &str, option: &str) -> bool {
     }
 }
 
-/// The entry of [`RunInfo::host`] with sentences about a sealed world, such as the calls that it refused.
+/// The entry of [`RunInfo::host`] with sentences about a simulation, such as the calls that it refused.
 pub const ABOUT_WORLD: &str = "world";
 
 impl RunInfo {
@@ -105,7 +105,7 @@ impl RunInfo {
 
     /// Whether an option had no effect on the system of the run.
     pub fn ignores(&self, option: &str) -> bool {
-        match self.options[DESCRIPTION]["ignores"].as_array() {
+        match self.options[ADAPTER_FILE]["ignores"].as_array() {
             Some(ignored) => ignored.iter().any(|name| name == option),
             None => ignores_option(&self.system, option),
         }
@@ -113,12 +113,12 @@ impl RunInfo {
 
     /// The nodes of each service, such as `db: n1, n2; proxy: n3`; none if all nodes are alike.
     pub fn services(&self) -> Option<&str> {
-        self.options[DESCRIPTION][SERVICES].as_str()
+        self.options[ADAPTER_FILE][SERVICES].as_str()
     }
 
     /// The name of the system, with its version if that is known.
     pub fn system_with_version(&self) -> String {
-        let recorded = |field: &str| self.options[DESCRIPTION][field].as_str();
+        let recorded = |field: &str| self.options[ADAPTER_FILE][field].as_str();
         let name = recorded("name").unwrap_or(&self.system);
         format!("{name} {}", recorded("version").unwrap_or_default()).trim_end().to_owned()
     }
@@ -212,7 +212,7 @@ impl NodeRole {
     }
 }
 
-/// `results.json`: verdicts with evidence, and counts. The file also has the [`Figures`](crate::figures::Figures).
+/// `results.json`: verdicts with evidence, and counts. The file also has the [`Metrics`](crate::metrics::Metrics).
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Results {
     /// [`FORMAT`].

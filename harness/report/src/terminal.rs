@@ -12,10 +12,10 @@ use workloads::checker::{Anomaly, Check, Counterexample, CounterexampleOperation
 use crate::analysis::Judged;
 use crate::assertions::Assertions;
 use crate::exit_code::Exit;
-use crate::figures::{Figures, Recording};
+use crate::metrics::{Metrics, Recording};
 use crate::numbers::RecoveryOutcome;
 use crate::results::{Results, RunFacts, RunInfo};
-use crate::{conclusion, disk_losses, figure_lines, shown, words};
+use crate::{conclusion, disk_losses, metric_lines, shown, words};
 
 /// Whether escape sequences may be used. Colour only repeats what the words say.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,7 +83,7 @@ pub fn summary_of(judged: &Judged<'_>, report: &str, colour: Colour) -> String {
     render(
         recording,
         &judged.results,
-        Some(&judged.measurement.figures),
+        Some(&judged.measurement.metrics),
         judged.warning.as_deref(),
         report,
         colour,
@@ -91,22 +91,22 @@ pub fn summary_of(judged: &Judged<'_>, report: &str, colour: Colour) -> String {
 }
 
 /// The same from the files of a run. `figures` are none for a run of an earlier release.
-pub fn summary_with_figures(
+pub fn summary_with_metrics(
     run: &RunInfo,
     results: &Results,
     faults: &[FaultRecord],
-    figures: Option<&Figures>,
+    metrics: Option<&Metrics>,
     report: &str,
 ) -> String {
     let recording = Recording { run, facts: &results.facts, events: &[], faults };
     let warning = Path::new(report).parent().and_then(|run| Assertions::read(run).warning());
-    render(recording, results, figures, warning.as_deref(), report, Colour::Never)
+    render(recording, results, metrics, warning.as_deref(), report, Colour::Never)
 }
 
 fn render(
     Recording { run, facts, faults, .. }: Recording<'_>,
     results: &Results,
-    figures: Option<&Figures>,
+    metrics: Option<&Metrics>,
     warning: Option<&str>,
     report: &str,
     colour: Colour,
@@ -141,12 +141,12 @@ fn render(
     if let Some(warning) = warning {
         line("warning", one_line(warning));
     }
-    line("faults", one_line(&faults_text(run, results, figures)));
+    line("faults", one_line(&faults_text(run, results, metrics)));
     if let Some(model) = disk_losses::needed_model(results, faults) {
         line("disks", shown::line(&format!("the finding {model}")));
     }
-    match figures {
-        Some(figures) => figure_lines::write(figures, &results.recovery, &mut line),
+    match metrics {
+        Some(metrics) => metric_lines::write(metrics, &results.recovery, &mut line),
         None => line("recovery", shown::line(&results.recovery.summary)),
     }
     for (position, sentence) in run.about_world().into_iter().enumerate() {
@@ -218,15 +218,15 @@ fn checks_lines(checks: &[Check], colour: Colour) -> Vec<String> {
 }
 
 /// `23 partitions on 5 nodes in 60 s; 19 leader changes; 1 fault skipped`
-fn faults_text(run: &RunInfo, results: &Results, figures: Option<&Figures>) -> String {
-    let end = figures.map_or(results.facts.end, |figures| figures.load_end);
+fn faults_text(run: &RunInfo, results: &Results, metrics: Option<&Metrics>) -> String {
+    let end = metrics.map_or(results.facts.end, |metrics| metrics.load_end);
     let mut parts = vec![format!(
         "{} on {} in {}",
         conclusion::faults(results),
         words::counted(run.nodes, "node"),
         words::duration(end.saturating_sub(results.facts.workload_start))
     )];
-    parts.extend(figures.and_then(conclusion::changes));
+    parts.extend(metrics.and_then(conclusion::changes));
     for (outcome, text) in
         [(FaultOutcome::Skipped, "skipped"), (FaultOutcome::Indeterminate, "not confirmed")]
     {

@@ -1,4 +1,4 @@
-//! `trace.json`: what the nodes of a sealed run did around its violation, as a replay recorded it.
+//! `trace.json`: what the nodes of a simulated run did around its violation, as a replay recorded it.
 
 use std::path::Path;
 

@@ -1,5 +1,5 @@
 //! The resources that the nodes of a run use, measured from outside. The harness takes the samples of a real run, and
-//! the tracer takes those of a sealed run, where no program notices them.
+//! the tracer takes those of a simulated run, where no program notices them.
 //!
 //! The file is stable, but this crate is no part of the stable API.
 
@@ -54,7 +54,7 @@ pub struct Used {
     pub io: Option<Io>,
 }
 
-/// The counts of a sealed node since its first start.
+/// The counts of a simulated node since its first start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Io {
     /// Syncs of any kind, and synchronous writes.

@@ -43,7 +43,7 @@ pub fn raise(files: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// The number of open files that a program of a sealed world gets on this machine.
+/// The number of open files that a program of a simulation gets on this machine.
 pub fn files_in_world() -> io::Result<u64> {
     Ok(FILES.min(getrlimit(Resource::RLIMIT_NOFILE)?.1))
 }
@@ -56,7 +56,7 @@ pub fn cap_files_in_world(files: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// Gives a program of a sealed world the limits that every world has, after [`raise`].
+/// Gives a program of a simulation the limits that every world has, after [`raise`].
 pub fn fix() -> io::Result<()> {
     // With equal limits a program has nothing to raise, so it makes the same calls under a lower hard limit.
     let files = files_in_world()?;

@@ -43,11 +43,11 @@ pub const SCENARIOS: &[BundledScenario] = scenarios! {
 
 /// Name of the example adapter, a store in Python, and its path in the checkout.
 const EXAMPLE: [&str; 2] = ["python-example", "harness/examples/adapter/adapter.toml"];
-/// The name of the description among the files of the example.
-pub const DESCRIPTION_FILE: &str = "adapter.toml";
-const DESCRIPTION: &str = include_str!("../../examples/adapter/adapter.toml");
+/// The name of the adapter file among the files of the example.
+pub const ADAPTER_FILE_NAME: &str = "adapter.toml";
+const ADAPTER_FILE: &str = include_str!("../../examples/adapter/adapter.toml");
 const STORE: &str = include_str!("../../examples/adapter/store.py");
-/// The value of `client.run` in [`DESCRIPTION`].
+/// The value of `client.run` in [`ADAPTER_FILE`].
 const PYTHON_CLIENT: &str = r#"["python3", "{{ here }}/client.py"]"#;
 /// JSON schemas for editors, which the tests in `schemas.rs` generate.
 pub const SCHEMAS: [(&str, &str); 3] = [
@@ -116,8 +116,8 @@ pub fn example_files(language: Language) -> Vec<(&'static str, String)> {
         ),
     };
     let mut files = vec![(
-        DESCRIPTION_FILE,
-        DESCRIPTION.replace(PYTHON_CLIENT, run).replace("../../../schemas", "./schemas"),
+        ADAPTER_FILE_NAME,
+        ADAPTER_FILE.replace(PYTHON_CLIENT, run).replace("../../../schemas", "./schemas"),
     )];
     files.extend(client.iter().map(|&(name, text)| (name, text.to_owned())));
     files.push(("store.py", STORE.to_owned()));
@@ -148,7 +148,7 @@ pub fn adapter(path: &Path, results: &Path) -> io::Result<PathBuf> {
         std::fs::write(&written, text)?;
         std::fs::rename(written, folder.join(name))?;
     }
-    Ok(folder.join(DESCRIPTION_FILE))
+    Ok(folder.join(ADAPTER_FILE_NAME))
 }
 
 #[cfg(test)]

@@ -70,7 +70,7 @@ pub fn main() -> i32 {
     if std::env::args_os().next().is_some_and(|called| called == "server") {
         return server::cli::main();
     }
-    let given = moved::with_own_description(std::env::args_os().collect());
+    let given = moved::with_own_adapter_file(std::env::args_os().collect());
     let arguments = match adapter_options::expand(given) {
         Ok(arguments) => arguments,
         Err(error) => return reported(&runner::usage::bad_usage(error)),
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn partial_compares_only_the_given_descriptions_unless_systems_are_named() {
+    fn partial_compares_only_the_given_adapter_files_unless_systems_are_named() {
         let systems = |line: &str| match parse(line.split(' ').map(Into::into).collect()) {
             Ok(Subcommand::Partial(spec)) => spec.systems.len(),
             other => panic!("{other:?}"),

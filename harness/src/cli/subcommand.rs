@@ -88,13 +88,13 @@ pub(super) enum Subcommand {
     Bench(Box<bench::BenchArgs>),
     /// Simulate the built-in store's replicas in one process, from a seed
     #[cfg(feature = "simulation")]
-    Simulate(simulation::worlds::SimulateArgs),
+    Simulate(replica_test::worlds::SimulateArgs),
     /// Search simulations of the built-in store for bugs, guided by coverage
     #[cfg(feature = "simulation")]
-    Explore(simulation::ExploreArgs),
+    Explore(replica_test::ExploreArgs),
     /// Try all interleavings of a small cluster of the built-in store, up to a bound
     #[cfg(feature = "simulation")]
-    ModelCheck(simulation::worlds::ModelCheckArgs),
+    ModelCheck(replica_test::worlds::ModelCheckArgs),
     /// Run as a node of the built-in store
     #[cfg(feature = "store")]
     #[command(hide = true)]
@@ -183,13 +183,13 @@ impl Subcommand {
             Subcommand::Verify(args) => check::commands::verify(&args).map_err(bad_usage),
 
             #[cfg(feature = "simulation")]
-            Subcommand::Simulate(args) => simulation::commands::simulate(args).map_err(bad_usage),
+            Subcommand::Simulate(args) => replica_test::commands::simulate(args).map_err(bad_usage),
             #[cfg(feature = "simulation")]
             Subcommand::ModelCheck(args) => {
-                simulation::commands::model_check(&args).map_err(bad_usage)
+                replica_test::commands::model_check(&args).map_err(bad_usage)
             }
             #[cfg(feature = "simulation")]
-            Subcommand::Explore(args) => simulation::commands::explore(&args),
+            Subcommand::Explore(args) => replica_test::commands::explore(&args),
 
             Subcommand::Init(args) => init::run(&args),
             #[cfg(feature = "simulation")]

@@ -7,19 +7,19 @@ use std::sync::atomic::Ordering;
 use campaign::outcome::{RunFailure, RunId, RunOutcome, RunPurpose};
 use campaign::render::portable_command;
 use campaign::scheduling::{CONFIRMATIONS, KEPT_RUNS};
-use campaign::search::simulated::Exploration;
+use campaign::search::exploration::Exploration;
 use logs::pattern::pattern;
 use planted_bugs::Bug;
 use platform::output;
+use replica_test::Found;
 use runner::failure::{Evidence, Signature};
 use runner::run::records::own_files;
-use simulation::Found;
 
 /// Runs simulated clusters until the search has ended.
 pub(super) fn explore(exploration: Exploration<'_>) {
     let Exploration { seed, bug, folder, mut retries, mut times, has_ended, results } = exploration;
     let bug = bug.as_deref().and_then(Bug::from_name);
-    let mut search = simulation::Search::new(seed, bug);
+    let mut search = replica_test::Search::new(seed, bug);
     while !has_ended.load(Ordering::Relaxed) {
         let found =
             retries.pop().map_or_else(|| Ok(search.step()), |plan| Found::of_file(&plan, bug));
@@ -44,7 +44,7 @@ fn outcomes(
     times: &mut BTreeMap<Signature, u64>,
 ) -> Vec<RunOutcome> {
     let signature =
-        Signature::of_check(&format!("simulated: {}", simulated_kind(&found.violation)));
+        Signature::of_check(&format!("simulated: {}", violation_kind(&found.violation)));
     let count = *times.entry(signature.clone()).and_modify(|times| *times += 1).or_insert(1);
     let new = |purpose, has_failed: bool| RunOutcome {
         id: RunId::random(),
@@ -86,12 +86,12 @@ fn outcomes(
 
 /// The kind of a violation. Clients that are not served and tasks that do not end are
 /// different kinds of `liveness`.
-fn simulated_kind(violation: &simulation::Violation) -> String {
+fn violation_kind(violation: &replica_test::Violation) -> String {
     match violation {
-        simulation::Violation::Crash { .. } | simulation::Violation::Recovery { .. } => {
+        replica_test::Violation::Crash { .. } | replica_test::Violation::Recovery { .. } => {
             pattern(&violation.to_string())
         }
-        simulation::Violation::Liveness { summary } => {
+        replica_test::Violation::Liveness { summary } => {
             pattern(&format!("liveness: {}", summary.split(':').next().unwrap_or_default()))
         }
         other => other.check().to_owned(),
@@ -105,7 +105,7 @@ mod tests {
     #[test]
     fn an_outage_does_not_hide_a_task_that_does_not_end() {
         let kind = |text: &str| {
-            simulated_kind(&simulation::Violation::Liveness {
+            violation_kind(&replica_test::Violation::Liveness {
                 summary: format!("5 ms after the heal {text}"),
             })
         };
@@ -136,8 +136,9 @@ mod tests {
         let runs = (0..)
             .zip(runs)
             .map(|(second, run)| RunOutcome { ended_after: f64::from(second), ..run });
-        let findings =
-            campaign::evaluation::tests::campaign(runs).evaluate(&Default::default()).findings;
+        let mut search = campaign::evaluation::Campaign::default();
+        search.journal.runs.extend(runs.map(Into::into));
+        let findings = search.evaluate(&Default::default()).findings;
         let [finding] = &findings[..] else { panic!("they are of one kind") };
         assert_eq!((finding.run_count(), finding.further_plans().count()), (5, 2));
         assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 3);

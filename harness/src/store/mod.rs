@@ -8,8 +8,8 @@ use planted_bugs::benchmark::{further_arguments, unpadded};
 /// Makes the store known to runs, searches and `list`.
 pub(crate) fn install() {
     runner::usage::BUG_CHECK
-        .get_or_init(|| |bug| simulation::worlds::check_bug_of_process(bug.map(unpadded)));
-    campaign::search::simulated::EXPLORER.get_or_init(|| exploration::explore);
+        .get_or_init(|| |bug| replica_test::worlds::check_bug_of_process(bug.map(unpadded)));
+    campaign::search::exploration::EXPLORER.get_or_init(|| exploration::explore);
 }
 
 /// The rows that the store adds to the tables of `list`.
@@ -18,7 +18,7 @@ pub(crate) fn rows() -> commands::list::StoreRows {
     let further = further_arguments().map(|bug| (bug.name, bug.about));
     commands::list::StoreRows {
         bugs: bugs.chain(further).map(|(name, about)| (name.into(), about.into())).collect(),
-        parameters: simulation::PARAMETERS.iter().map(|it| it.row("simulate")).collect(),
+        parameters: replica_test::PARAMETERS.iter().map(|it| it.row("simulate")).collect(),
     }
 }
 

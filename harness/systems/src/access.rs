@@ -120,7 +120,7 @@ impl TlsFiles {
 }
 
 impl Access {
-    /// The access of a run's clients: that of the user's description, if it names a protocol.
+    /// The access of a run's clients: that of the user's adapter file, if it names a protocol.
     pub(crate) fn of(options: &SystemOptions) -> Access {
         match options.adapter.as_deref().filter(|adapter| adapter.protocol().is_some()) {
             Some(adapter) => Access {

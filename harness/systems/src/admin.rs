@@ -105,7 +105,7 @@ impl fmt::Display for AdminAction {
     }
 }
 
-/// One call of an administrative command of a description.
+/// One call of an administrative command of an adapter file.
 #[derive(Debug, Clone)]
 pub struct CommandCall {
     /// The name of its `[[fault]]`.
@@ -208,7 +208,7 @@ pub trait Admin: Send + Sync {
         patience: Duration,
     ) -> BoxFuture<'a, Result<Members, AdminError>>;
 
-    /// Gives a command once, and waits until it is done. Returns a description of its result.
+    /// Gives a command once, and waits until it is done. Returns an adapter file of its result.
     fn perform<'a>(
         &'a self,
         nodes: &'a BTreeMap<NodeId, SocketAddr>,

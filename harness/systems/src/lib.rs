@@ -4,17 +4,17 @@
 //! The harness knows a system only by its processes and its wire protocol.
 //!
 //! ```text
-//! description (a TOML file) ──> described ── starts nodes, runs commands
+//! adapter file (a TOML file) ──> described ── starts nodes, runs commands
 //!   built in: registry              └─> clients and status: a protocol in Rust, or a client program
 //! ```
 
 mod access;
+pub mod adapted;
+mod adapter_file;
 mod admin;
 mod background_clients;
 mod command;
 mod consul;
-pub mod described;
-mod description;
 pub mod etcd;
 
 mod galera;
@@ -62,17 +62,17 @@ use workloads::generator::Invocation;
 use workloads::history::{EventKind, Value};
 use workloads::workload::Interface;
 
-pub use self::background_clients::{BackgroundClients, Findings};
-pub use self::command::ClientFailure;
-pub use self::description::{
+pub use self::adapter_file::{
     Adapter, AdapterError, AgreementRule, ExternalNodes, FaultCommand, HuntRanges, LogRules,
     LoggedFact, OwnFault, RECORDED_TRANSLATION, VariableHashes, explain_compose_file,
     from_bounded_toml, read_text, run_options_in, translate_compose_file,
 };
+pub use self::background_clients::{BackgroundClients, Findings};
+pub use self::command::ClientFailure;
 pub use self::installed::{NotInstalled, program_in, programs_in_use, use_programs};
 pub use self::other_server::OtherServer;
 pub use self::registry::{
-    COMPARED, MISSING_SYSTEMS, SYSTEMS, UPGRADABLE, description, description_text, system,
+    COMPARED, MISSING_SYSTEMS, SYSTEMS, UPGRADABLE, adapter_file, adapter_file_text, system,
 };
 pub use self::replica::{MemberList, ReplicaState};
 pub use self::settings::{Setting, Settings, SettingsError};

@@ -10,7 +10,7 @@ use crate::etcd::nodes::status;
 use crate::installed::NotInstalled;
 use crate::{BoxFuture, NodeContext, NodeStatus, Nodes, registry};
 
-/// The name of the built-in description.
+/// The name of the built-in adapter file.
 const NAME: &str = "etcd";
 
 /// The installed version, such as `3.4.23`.

@@ -1,4 +1,4 @@
-//! Protocols: clients, status and failover logic in Rust, which a description names in
+//! Protocols: clients, status and failover logic in Rust, which an adapter file names in
 //! `client.protocol`.
 
 use std::net::SocketAddr;
@@ -11,7 +11,7 @@ use crate::{System, SystemOptions, consul, etcd, galera, nats, rabbitmq, redis, 
 
 /// A protocol.
 pub struct Protocol {
-    /// Its name in a description.
+    /// Its name in an adapter file.
     pub name: &'static str,
     /// The interfaces of workloads that its client supports.
     pub interfaces: &'static [Interface],
@@ -19,7 +19,7 @@ pub struct Protocol {
     pub parameters: &'static [&'static Parameter],
     /// The names of its administrative commands, for `protocol` of a `[[fault]]`.
     pub commands: &'static [&'static str],
-    /// Creates its part of a system. A description starts the nodes.
+    /// Creates its part of a system. An adapter file starts the nodes.
     pub build: fn(SystemOptions) -> Box<dyn System>,
 }
 
@@ -90,7 +90,7 @@ pub(crate) const fn interfaces(name: &str) -> &'static [Interface] {
     PROTOCOLS[index].interfaces
 }
 
-/// The address that a description writes as `{{ ip }}:{{ port + distance }}`.
+/// The address that an adapter file writes as `{{ ip }}:{{ port + distance }}`.
 pub(crate) fn port_after(address: SocketAddr, distance: u16) -> SocketAddr {
     SocketAddr::new(address.ip(), address.port().saturating_add(distance))
 }

@@ -1,10 +1,10 @@
-//! The built-in systems. Each is a file in `descriptions/`, from which `build.rs` derives the
+//! The built-in systems. Each is a file in `adapter_files/`, from which `build.rs` derives the
 //! constants here.
 
 use std::sync::{Arc, OnceLock};
 
 use crate::protocol::interfaces;
-use crate::{Adapter, Setting, Settings, System, SystemEntry, described};
+use crate::{Adapter, Setting, Settings, System, SystemEntry, adapted};
 
 /// All systems, by name.
 pub const SYSTEMS: &[SystemEntry] = include!(concat!(env!("OUT_DIR"), "/systems.rs"));
@@ -18,10 +18,10 @@ pub const UPGRADABLE: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/upgr
 /// The systems that `partial` compares by default, separated by commas.
 pub const COMPARED: &str = "store,etcd,omnipaxos";
 
-/// The name and the text of each description.
+/// The name and the text of each adapter file.
 const TEXTS: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/texts.rs"));
 
-/// The descriptions in the order of [`TEXTS`]. Each is parsed when it is first needed.
+/// The adapter files in the order of [`TEXTS`]. Each is parsed when it is first needed.
 static PARSED: [OnceLock<Arc<Adapter>>; TEXTS.len()] = [const { OnceLock::new() }; TEXTS.len()];
 
 /// Finds a system by its name.
@@ -29,35 +29,35 @@ pub fn system(name: &str) -> Option<&'static SystemEntry> {
     SYSTEMS.iter().find(|entry| entry.name == name)
 }
 
-/// The text of the description of a built-in system.
-pub fn description_text(name: &str) -> Option<&'static str> {
+/// The text of the adapter file of a built-in system.
+pub fn adapter_file_text(name: &str) -> Option<&'static str> {
     TEXTS.iter().find(|(other, _)| *other == name).map(|(_, text)| *text)
 }
 
-/// The description of a built-in system.
-pub fn description(name: &str) -> Option<Arc<Adapter>> {
+/// The adapter file of a built-in system.
+pub fn adapter_file(name: &str) -> Option<Arc<Adapter>> {
     let ((_, text), parsed) = TEXTS.iter().zip(&PARSED).find(|((other, _), _)| *other == name)?;
     let parse = || Adapter::built_in(name, text).expect("a test reads every built-in description");
     Some(parsed.get_or_init(|| Arc::new(parse())).clone())
 }
 
-/// The description of a system that this build is known to have.
+/// The adapter file of a system that this build is known to have.
 pub(crate) fn built_in(name: &str) -> Arc<Adapter> {
-    description(name).expect("the name is that of a file in descriptions/")
+    adapter_file(name).expect("the name is that of a file in adapters/")
 }
 
 /// Such a system with all defaults.
 pub(crate) fn with_defaults(name: &str) -> Box<dyn System> {
-    let description = built_in(name);
-    let options = description.sample_options();
-    described::build(description, options)
+    let adapter_file = built_in(name);
+    let options = adapter_file.sample_options();
+    adapted::build(adapter_file, options)
 }
 
 /// [`SystemEntry::check`] of such a system.
 fn check(name: &str, settings: &Settings, nodes: u16) -> Result<(), String> {
-    let description = built_in(name);
-    let version = description.version().unwrap_or_default();
-    let refusal = description.refusal(settings, nodes, &version);
+    let adapter_file = built_in(name);
+    let version = adapter_file.version().unwrap_or_default();
+    let refusal = adapter_file.refusal(settings, nodes, &version);
     refusal.map_err(|mistake| mistake.to_string())?.map_or(Ok(()), Err)
 }
 
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_copy_of_each_description_agrees_with_its_entry() {
+    fn a_copy_of_each_adapter_file_agrees_with_its_entry() {
         for (entry, (name, text)) in SYSTEMS.iter().zip(TEXTS) {
             let copy = Adapter::parse(text, "copy.toml", Path::new("/elsewhere")).unwrap();
             assert_eq!([copy.name(), built_in(name).name()], [entry.name; 2]);
@@ -87,7 +87,7 @@ mod tests {
         assert_eq!(UPGRADABLE, [("etcd", "etcd"), ("nats", "nats-server")]);
         assert_eq!(system("nats").unwrap().promises, [("set", "set-full")]);
         assert_eq!(MISSING_SYSTEMS.is_empty(), cfg!(feature = "postgres"));
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("descriptions");
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("adapters");
         let without_store = if cfg!(feature = "store") { 0 } else { 2 };
         let files = folder.read_dir().unwrap().count();
         assert_eq!(TEXTS.len() + MISSING_SYSTEMS.len() + without_store, files);
@@ -96,9 +96,9 @@ mod tests {
     #[test]
     fn settings_are_refused_by_the_version_and_the_number_of_nodes() {
         let is_refused = |name: &str, settings: &str, nodes: u16, version: &str| {
-            let description = built_in(name);
-            let settings = Settings::parse(settings, description.settings()).unwrap();
-            description.refusal(&settings, nodes, version).unwrap().is_some()
+            let adapter_file = built_in(name);
+            let settings = Settings::parse(settings, adapter_file.settings()).unwrap();
+            adapter_file.refusal(&settings, nodes, version).unwrap().is_some()
         };
         for (name, settings, refused, accepted) in [
             ("nats", "sync=always", "2.9.10", "2.10.27"),

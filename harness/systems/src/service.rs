@@ -1,4 +1,4 @@
-//! The services of a system, as a run needs to know them. A description with `[node]` has one.
+//! The services of a system, as a run needs to know them. An adapter file with `[node]` has one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ pub type StopFaults = Arc<dyn Fn(Instant) -> bool + Send + Sync>;
 /// Nodes with one program.
 #[derive(Debug, Clone)]
 pub struct Service {
-    /// Its name in the description.
+    /// Its name in the adapter file.
     pub name: String,
     /// The name that it shares with the services among whose nodes a leader and a majority count.
     pub group: String,
@@ -33,7 +33,7 @@ pub struct Service {
     pub disk_sharers: Vec<NodeId>,
     /// Whether it may end with status 0 at any time, and then stays down.
     pub may_finish: bool,
-    /// Whether its description has `may-finish`, which then comes before its restart policy.
+    /// Whether its adapter file has `may-finish`, which then comes before its restart policy.
     pub(crate) has_rule_for_end: bool,
     /// The services that its first start waits for.
     pub after: BTreeMap<String, Condition>,
@@ -51,7 +51,7 @@ pub struct Service {
     pub restart_limit: Option<u32>,
     /// The signal that asks the main process of a node to end; none for SIGTERM to all its processes.
     pub stop_signal: Option<i32>,
-    /// Time that it may take for that, if the description says so.
+    /// Time that it may take for that, if the adapter file says so.
     pub stop_timeout: Option<Duration>,
 }
 

@@ -41,7 +41,7 @@ pub trait Nodes: Send + Sync {
         Box::pin(async { Ok(()) })
     }
 
-    /// Whether a node that clients do not talk to leads its service, if its description can tell.
+    /// Whether a node that clients do not talk to leads its service, if its adapter file can tell.
     fn says_it_leads(&self, _node: NodeId, _address: SocketAddr) -> BoxFuture<'_, bool> {
         Box::pin(async { false })
     }
@@ -76,7 +76,7 @@ pub trait Nodes: Send + Sync {
         Box::pin(async { Ok(()) })
     }
 
-    /// The command that starts a node. A protocol has none, because a description starts its nodes.
+    /// The command that starts a node. A protocol has none, because an adapter file starts its nodes.
     fn node_command(&self, context: &NodeContext) -> NodeCommand {
         NodeCommand { argv: Vec::new(), log: context.log.clone() }
     }
@@ -156,12 +156,12 @@ pub trait Nodes: Send + Sync {
         &[]
     }
 
-    /// Each `[[fault]]` of the description.
+    /// Each `[[fault]]` of the adapter file.
     fn own_faults(&self) -> Vec<OwnFault> {
         self.fault_commands().iter().cloned().map(OwnFault::from).collect()
     }
 
-    /// Gives an administrative command once. Returns a description of its result.
+    /// Gives an administrative command once. Returns an adapter file of its result.
     fn run_command<'a>(&'a self, call: &'a CommandCall) -> BoxFuture<'a, Result<String, String>> {
         Box::pin(async { Err(format!("the system has no command {:?}", call.name)) })
     }
@@ -203,7 +203,7 @@ pub trait System: Nodes {
         BTreeMap::new()
     }
 
-    /// Makes one attempt at the command that the description has for the time after a heal.
+    /// Makes one attempt at the command that the adapter file has for the time after a heal.
     fn after_heal(&self, _timeout: Duration) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async { Ok(()) })
     }

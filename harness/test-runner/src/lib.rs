@@ -60,13 +60,13 @@ impl Test {
 
     /// A test of the quick tier.
     pub fn quick(name: &str, requirements: &[Requirement], body: impl FnOnce() + 'static) -> Test {
-        // A sealed world skips all waiting, so it keeps a core busy.
-        let is_sealed = requirements.contains(&Requirement::SealedWorld);
+        // A simulation skips all waiting, so it keeps a core busy.
+        let is_simulated = requirements.contains(&Requirement::Simulation);
         Test {
             name: name.to_owned(),
             requirements: requirement::with_implied(requirements),
             is_quick: true,
-            group: if is_sealed { Group::CpuHeavy } else { Group::RealTime },
+            group: if is_simulated { Group::CpuHeavy } else { Group::RealTime },
             body: Box::new(body),
         }
     }
@@ -81,12 +81,12 @@ impl Test {
         Test::ci(&format!("{name}::full_size"), requirements, body)
     }
 
-    /// Marks a test that keeps the cores busy without a sealed world, such as a benchmark.
+    /// Marks a test that keeps the cores busy without a simulation, such as a benchmark.
     pub fn cpu_heavy(self) -> Test {
         Test { group: Group::CpuHeavy, ..self }
     }
 
-    /// Marks a test that makes real runs beside a few short sealed ones, so that the real runs get
+    /// Marks a test that makes real runs beside a few short simulated ones, so that the real runs get
     /// idle cores.
     pub fn real_time(self) -> Test {
         Test { group: Group::RealTime, ..self }

@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use platform::capability::Capability;
-use sealed::{WorldError, WorldOptions};
+use tracer::{WorldError, WorldOptions};
 
 use crate::requirement::{Missing, ORDINARY_UID, Requirement};
 
@@ -63,7 +63,7 @@ pub(crate) fn answer() {
         })
     });
     let mut missing: Vec<Missing> = requirements.collect();
-    missing.extend(try_sealed_world());
+    missing.extend(try_simulation());
     let text = serde_json::to_vec(&missing).expect("texts can be written as JSON");
     std::io::stdout().write_all(&text).expect("the parent reads");
 }
@@ -83,7 +83,7 @@ fn requirement_with(capability: Capability) -> Option<Requirement> {
 }
 
 /// Only a refusal by the machine counts. Any other error is a defect, which the tests must show.
-fn try_sealed_world() -> Option<Missing> {
+fn try_simulation() -> Option<Missing> {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let options = WorldOptions {
         folder: folder.path().to_owned(),
@@ -98,10 +98,10 @@ fn try_sealed_world() -> Option<Missing> {
         shows_output: false,
         leaks_clock: false,
     };
-    let ended = sealed::run_world(options, sealed::Setup::default());
+    let ended = tracer::run_world(options, tracer::Setup::default());
     let Err(WorldError::Forbidden(reason)) = ended else { return None };
     Some(Missing {
-        requirement: Requirement::SealedWorld,
+        requirement: Requirement::Simulation,
         reason: one_line(&reason),
         remedy: "cargo run -p harness -- doctor names the settings".to_owned(),
     })

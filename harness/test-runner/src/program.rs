@@ -14,7 +14,7 @@ pub(crate) struct Program {
 }
 
 enum Place {
-    /// The folder of the distribution's package. Tests rely on that build, or start it in a sealed
+    /// The folder of the distribution's package. Tests rely on that build, or start it in a simulated
     /// world, where the wrapper of a version manager does not work.
     Packaged(&'static str),
     OnPath,

@@ -28,8 +28,9 @@ pub enum Requirement {
     Fuse,
     /// ptrace(2), which clock faults in the real world need.
     Clocks,
-    /// A sealed world. Includes `Namespaces` and `Clocks`.
-    SealedWorld,
+    /// A simulation. Includes `Namespaces` and `Clocks`.
+    #[serde(rename = "SealedWorld")]
+    Simulation,
     Python,
     Etcd,
     Redis,
@@ -67,7 +68,7 @@ impl Requirement {
     fn implied(self) -> &'static [Requirement] {
         match self {
             Requirement::Iptables | Requirement::Fuse => &[Requirement::Namespaces],
-            Requirement::SealedWorld => &[Requirement::Namespaces, Requirement::Clocks],
+            Requirement::Simulation => &[Requirement::Namespaces, Requirement::Clocks],
             _ => &[],
         }
     }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use test_runner::Requirement::{Python, SealedWorld};
+use test_runner::Requirement::{Python, Simulation};
 use test_runner::Test;
 
 use crate::binary::TestFolder;
@@ -10,12 +10,12 @@ use crate::defaults::replicas;
 use crate::exit_codes::expect;
 
 pub(crate) fn tests() -> Vec<Test> {
-    let sealed = |name: &str, test: fn()| {
-        Test::ci(&format!("agreement::{name}"), &[Python, SealedWorld], test)
+    let simulated = |name: &str, test: fn()| {
+        Test::ci(&format!("agreement::{name}"), &[Python, Simulation], test)
     };
     vec![
-        sealed("a_node_that_changes_its_mind_at_a_restart", changes_its_mind),
-        sealed("a_rule_without_a_line_is_unknown", matches_nothing),
+        simulated("a_node_that_changes_its_mind_at_a_restart", changes_its_mind),
+        simulated("a_rule_without_a_line_is_unknown", matches_nothing),
     ]
 }
 

@@ -1,10 +1,10 @@
-//! Assertions inside a user's server, in runs and in searches with its description.
+//! Assertions inside a user's server, in runs and in searches with its adapter file.
 
 use std::fs;
 use std::path::Path;
 
 use serde_json::Value;
-use test_runner::Requirement::{Namespaces, Python, SealedWorld};
+use test_runner::Requirement::{Namespaces, Python, Simulation};
 use test_runner::Test;
 
 use crate::binary::TestFolder;
@@ -15,8 +15,8 @@ pub(crate) fn tests() -> Vec<Test> {
             survives("real", "kill")
         }),
         Test::ci(
-            "assertions::a_violation_survives_a_sealed_power_loss",
-            &[SealedWorld, Python],
+            "assertions::a_violation_survives_a_simulated_power_loss",
+            &[Simulation, Python],
             || survives("sealed", "power-loss"),
         ),
         Test::ci(
@@ -26,7 +26,7 @@ pub(crate) fn tests() -> Vec<Test> {
         ),
         Test::ci(
             "assertions::a_search_has_a_finding_for_each",
-            &[SealedWorld, Python],
+            &[Simulation, Python],
             a_search_has_a_finding_for_each,
         ),
         Test::ci(
@@ -47,7 +47,7 @@ const GAPS: &str = r#"always "the <log> has no gaps" was false on n1 (start 1)"#
 /// A folder with `mine.toml`, whose server has this switch.
 fn folder_with(switch: &str) -> TestFolder {
     let dir = TestFolder::new();
-    let description = format!(
+    let adapter_file = format!(
         r#"
         format = 2
         workloads = ["register"]
@@ -56,7 +56,7 @@ fn folder_with(switch: &str) -> TestFolder {
         hunt.options = {{ nodes = [1], faults = ["kill"], rate = [30], keys = [1] }}
         "#
     );
-    fs::write(dir.path().join("mine.toml"), description).expect("the folder is ours");
+    fs::write(dir.path().join("mine.toml"), adapter_file).expect("the folder is ours");
     fs::write(dir.path().join("asserting.py"), include_str!("asserting.py")).expect("it is ours");
     dir
 }
@@ -99,7 +99,7 @@ fn those_that_hold_are_a_valid_check() {
     assert!(printed.contains(line), "{printed}");
 }
 
-/// The server breaks its assertions after a restart. It exits in a sealed world, whose programs lack
+/// The server breaks its assertions after a restart. It exits in a simulation, whose programs lack
 /// the variables of the test.
 fn a_search_has_a_finding_for_each() {
     let dir = folder_with("real-only");

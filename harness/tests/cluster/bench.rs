@@ -62,7 +62,7 @@ fn the_store_alone() {
     let run = dir.only_run();
     let report = run.json("bench.json");
     assert_measured(&report, &["store"]);
-    let is_optimised = matches!(env!("BREAKWATER_OPT_LEVEL"), "2" | "3");
+    let is_optimised = runner::host::is_optimised();
     assert_eq!(report["optimised"], is_optimised);
     assert_eq!(ended.stderr.contains("not optimised"), !is_optimised, "{}", ended.stderr);
     assert_eq!(report["ratio"]["throughput"], Value::Object(serde_json::Map::new()));

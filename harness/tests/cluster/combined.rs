@@ -1,16 +1,16 @@
 //! Runs of several workloads at once.
 
-use test_runner::Requirement::SealedWorld;
+use test_runner::Requirement::Simulation;
 use test_runner::Test;
 
 use crate::binary::TestFolder;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::ci("combined::similar_workloads_keep_apart", &[SealedWorld], similar_ones_keep_apart),
+        Test::ci("combined::similar_workloads_keep_apart", &[Simulation], similar_ones_keep_apart),
         Test::quick(
             "combined::a_violation_names_its_workload",
-            &[SealedWorld],
+            &[Simulation],
             a_violation_is_named,
         ),
     ]

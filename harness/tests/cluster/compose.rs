@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 use serde_json::{Value, json};
-use test_runner::Requirement::{Fuse, OrdinaryUser, Root, SealedWorld};
+use test_runner::Requirement::{Fuse, OrdinaryUser, Root, Simulation};
 use test_runner::Test;
 
 use crate::binary::TestFolder;
@@ -15,30 +15,30 @@ pub(crate) fn tests() -> Vec<Test> {
     vec![
         Test::ci(
             "compose::a_file_means_the_same_in_both_worlds",
-            &[OrdinaryUser, SealedWorld],
+            &[OrdinaryUser, Simulation],
             a_file_means_the_same_in_both_worlds,
         )
         .real_time(),
         Test::ci(
             "compose::root_can_change_its_user",
-            &[Root, SealedWorld, Fuse],
+            &[Root, Simulation, Fuse],
             root_can_change_its_user,
         )
         .real_time(),
         Test::ci(
             "compose::an_ordinary_user_starts_as_the_owner_of_the_volume",
-            &[OrdinaryUser, SealedWorld],
+            &[OrdinaryUser, Simulation],
             an_ordinary_user_starts_as_the_owner_of_the_volume,
         )
         .real_time(),
         Test::ci(
             "compose::test_commands_give_verdicts_and_findings",
-            &[OrdinaryUser, SealedWorld],
+            &[OrdinaryUser, Simulation],
             test_commands_give_verdicts_and_findings,
         ),
         Test::ci(
             "compose::a_load_of_its_own_needs_assertions",
-            &[OrdinaryUser, SealedWorld],
+            &[OrdinaryUser, Simulation],
             a_load_of_its_own_needs_assertions,
         ),
     ]
@@ -244,8 +244,8 @@ fn test_commands_give_verdicts_and_findings() {
 
     write_program(&dir, "tests/eventually_check", "true");
     write_program(&dir, "tests/anytime_hang", "exec sleep 1000");
-    let description = "format = 2\ncompose = 'compose.json'\ntests.command-timeout = '10s'";
-    fs::write(dir.path().join("test.toml"), description).expect("the folder is ours");
+    let adapter_file = "format = 2\ncompose = 'compose.json'\ntests.command-timeout = '10s'";
+    fs::write(dir.path().join("test.toml"), adapter_file).expect("the folder is ours");
     let search =
         "hunt test.toml --world sealed --budget 5m --cpu-budget 6s --seed 1 --jobs 1 --out hangs";
     let ended = expect(&dir, 2, search, &[]);

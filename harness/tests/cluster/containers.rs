@@ -4,7 +4,7 @@ use std::process::Command;
 
 use serde_json::json;
 use test_runner::Requirement::{
-    Busybox, DockerCompose, Fuse, OrdinaryUser, Redis, Root, SealedWorld,
+    Busybox, DockerCompose, Fuse, OrdinaryUser, Redis, Root, Simulation,
 };
 use test_runner::Test;
 
@@ -12,22 +12,22 @@ use crate::images::programs;
 use crate::project::{IS_SET_UP, Project, WEB, assertion, load, service};
 
 pub(crate) fn tests() -> Vec<Test> {
-    const USUAL: &[test_runner::Requirement] = &[OrdinaryUser, SealedWorld, Busybox];
+    const USUAL: &[test_runner::Requirement] = &[OrdinaryUser, Simulation, Busybox];
     vec![
         Test::ci(
             "containers::the_probes_print_what_an_engine_gives",
-            &[Root, SealedWorld, Busybox, DockerCompose],
+            &[Root, Simulation, Busybox, DockerCompose],
             the_probes_print_what_an_engine_gives,
         )
         .real_time(),
         Test::ci(
             "containers::the_example_of_the_readme_loses_money",
-            &[SealedWorld, Busybox, DockerCompose, Redis],
+            &[Simulation, Busybox, DockerCompose, Redis],
             the_example_of_the_readme_loses_money,
         ),
         Test::ci(
             "containers::no_file_has_the_value_of_a_variable",
-            &[SealedWorld, Busybox, DockerCompose],
+            &[Simulation, Busybox, DockerCompose],
             no_file_has_the_value_of_a_variable,
         ),
         Test::ci("containers::all_replicas_get_requests", USUAL, all_replicas_get_requests)
@@ -52,7 +52,7 @@ pub(crate) fn tests() -> Vec<Test> {
         Test::ci("containers::a_service_must_stay_up", USUAL, a_service_must_stay_up),
         Test::ci(
             "containers::a_power_loss_reaches_a_shared_volume",
-            &[OrdinaryUser, SealedWorld, Busybox, Fuse],
+            &[OrdinaryUser, Simulation, Busybox, Fuse],
             a_power_loss_reaches_a_shared_volume,
         )
         .real_time(),

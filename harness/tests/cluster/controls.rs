@@ -1,4 +1,4 @@
-//! Negative controls: a description with which a test cannot fail passes neither `doctor` nor `hunt`.
+//! Negative controls: an adapter file with which a test cannot fail passes neither `doctor` nor `hunt`.
 
 use test_runner::Requirement::{Namespaces, Python};
 use test_runner::Test;
@@ -15,7 +15,7 @@ pub(crate) fn tests() -> Vec<Test> {
         test("a_client_that_answers_alone_is_named", a_client_that_answers_alone),
         test("a_model_that_accepts_everything_is_named", a_model_that_accepts_everything),
         test("the_cluster_is_formed_again_and_clients_get_the_output", the_cluster_is_formed_again),
-        test("a_description_may_keep_no_data", a_description_may_keep_no_data),
+        test("an_adapter_file_may_keep_no_data", an_adapter_file_may_keep_no_data),
         test("a_search_does_not_pass_after_an_unnoticed_control", a_search_does_not_pass),
     ]
 }
@@ -80,7 +80,7 @@ fn a_model_that_accepts_everything() {
     doctor(0, "keeps-data = false");
 }
 
-fn a_description_may_keep_no_data() {
+fn an_adapter_file_may_keep_no_data() {
     let dir =
         edited_example(&[BESIDE, CREATES, (ADAPTER, "[node]\n", "[node]\nkeeps-data = false\n")]);
     let ended = dir.expect_run(0, &["doctor", "--adapter", ADAPTER, "--workload", "register"]);

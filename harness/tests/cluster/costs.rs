@@ -4,18 +4,18 @@ use std::fs;
 
 use report::recorded_run;
 use resources::{Sample, Used};
-use test_runner::Requirement::{Python, SealedWorld};
+use test_runner::Requirement::{Python, Simulation};
 use test_runner::Test;
 
 use crate::binary::TestFolder;
-use crate::figures::{describe, run};
+use crate::metrics::{describe, run};
 use crate::nights::json;
 
 pub(crate) fn tests() -> Vec<Test> {
     let test =
-        |name: &str, test: fn()| Test::ci(&format!("costs::{name}"), &[SealedWorld, Python], test);
+        |name: &str, test: fn()| Test::ci(&format!("costs::{name}"), &[Simulation, Python], test);
     vec![
-        test("a_sealed_run_counts_exactly", a_sealed_run_counts_exactly),
+        test("a_simulated_run_counts_exactly", a_simulated_run_counts_exactly),
         test("a_warm_up_is_left_out", a_warm_up_is_left_out),
         test("cpu_time_has_children_and_restarts", cpu_time_has_children_and_restarts),
         test("nights_notice_each_cost", nights_notice_each_cost),
@@ -29,7 +29,7 @@ fn last_sample(dir: &TestFolder) -> Used {
     *samples.last().and_then(|it| it.nodes.values().next()).expect("it has a node")
 }
 
-fn a_sealed_run_counts_exactly() {
+fn a_simulated_run_counts_exactly() {
     let dir = run("syncs-2", "--rate=100; --time-limit=4s; --limit=syncs per write under 1.9", 1);
     let syncs = json(&dir.only_run().0.join("costs.json"))["syncs per write"].as_f64();
     assert!(syncs.is_some_and(|syncs| (syncs - 2.0).abs() < 0.05), "{syncs:?}");
@@ -82,14 +82,14 @@ fn night(dir: &TestFolder, script: &str, options: &[&str], code: i32) -> String 
 fn nights_notice_each_cost() {
     let dir = TestFolder::new();
     assert!(night(&dir, "syncs-1", &[], 0).contains("no baseline"));
-    for (script, figure) in [
+    for (script, metric) in [
         ("syncs-2", "syncs per write"),
         ("stalls", "p90 of a whole run"),
         ("burns", "CPU per operation"),
         ("leaks", "memory"),
     ] {
         let output = night(&dir, script, &[], 1);
-        assert!(output.contains(&format!("{figure} went from")), "{output}");
+        assert!(output.contains(&format!("{metric} went from")), "{output}");
     }
 }
 

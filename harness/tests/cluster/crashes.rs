@@ -1,6 +1,6 @@
 //! A crash is a failure also where the end of a node is expected.
 
-use test_runner::Requirement::{Python, SealedWorld};
+use test_runner::Requirement::{Python, Simulation};
 use test_runner::Test;
 
 use crate::exit_codes::{expect, folder_with};
@@ -9,12 +9,11 @@ const RUN: &str = "--adapter=mine.toml --world=sealed --nodes=1 --keys=1 --rate=
                    --time-limit=7s --interval=2s";
 
 pub(crate) fn tests() -> Vec<Test> {
-    let sealed = |name: &str, test: fn()| {
-        Test::ci(&format!("crashes::{name}"), &[Python, SealedWorld], test)
-    };
+    let simulated =
+        |name: &str, test: fn()| Test::ci(&format!("crashes::{name}"), &[Python, Simulation], test);
     vec![
-        sealed("a_crash_at_sigterm_is_a_failure", at_sigterm),
-        sealed("a_full_disk_excuses_only_an_abort_that_quotes_its_error", on_a_full_disk),
+        simulated("a_crash_at_sigterm_is_a_failure", at_sigterm),
+        simulated("a_full_disk_excuses_only_an_abort_that_quotes_its_error", on_a_full_disk),
     ]
 }
 

@@ -1,6 +1,6 @@
 //! The store keeps its data when the states of several nodes, or of its only member, are damaged.
 
-use test_runner::Requirement::{Fuse, SealedWorld};
+use test_runner::Requirement::{Fuse, Simulation};
 use test_runner::Test;
 
 use crate::binary::TestFolder;
@@ -10,18 +10,18 @@ pub(crate) fn tests() -> Vec<Test> {
         Test::ci("damaged_states::a_majority_is_repaired", &[Fuse], || {
             a_majority_is_repaired(REAL)
         }),
-        Test::ci("damaged_states::a_sealed_majority_is_repaired", &[SealedWorld], || {
-            a_majority_is_repaired(SEALED);
+        Test::ci("damaged_states::a_simulated_majority_is_repaired", &[Simulation], || {
+            a_majority_is_repaired(SIMULATED);
         }),
         Test::ci("damaged_states::the_last_copy_stays", &[Fuse], || the_last_copy_stays(REAL)),
-        Test::ci("damaged_states::the_last_sealed_copy_stays", &[SealedWorld], || {
-            the_last_copy_stays(SEALED);
+        Test::ci("damaged_states::the_last_simulated_copy_stays", &[Simulation], || {
+            the_last_copy_stays(SIMULATED);
         }),
     ]
 }
 
 const REAL: &[&str] = &["--recovery-limit=60s"];
-const SEALED: &[&str] = &["--world=sealed", "--rate=30", "--snapshot-entries=200"];
+const SIMULATED: &[&str] = &["--world=sealed", "--rate=30", "--snapshot-entries=200"];
 
 /// Runs a scenario, which must be valid. Returns the records of its faults.
 fn installed(scenario: &str, world: &[&str]) -> String {

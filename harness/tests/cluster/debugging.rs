@@ -1,15 +1,15 @@
-//! `debug`: a sealed run stops at a function or a time, and gdb sees it there.
+//! `debug`: a simulated run stops at a function or a time, and gdb sees it there.
 
-use test_runner::Requirement::{Etcd, Gdb, SealedWorld};
+use test_runner::Requirement::{Etcd, Gdb, Simulation};
 use test_runner::Test;
 
 use crate::binary::TestFolder;
-use crate::sealed::run_scenario;
+use crate::simulated::run_scenario;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![Test::ci(
         "debugging::gdb_sees_a_stopped_node",
-        &[SealedWorld, Etcd, Gdb],
+        &[Simulation, Etcd, Gdb],
         gdb_sees_a_stopped_node,
     )]
 }

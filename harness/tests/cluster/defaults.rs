@@ -3,26 +3,26 @@
 
 use std::fs;
 
-use test_runner::Requirement::{Namespaces, Python, SealedWorld};
+use test_runner::Requirement::{Namespaces, Python, Simulation};
 use test_runner::Test;
 
 use crate::binary::TestFolder;
 use crate::exit_codes::{expect, folder_with};
 
 pub(crate) fn tests() -> Vec<Test> {
-    let sealed = |name: &str, test: fn()| {
-        Test::ci(&format!("defaults::{name}"), &[Python, SealedWorld], test)
+    let simulated = |name: &str, test: fn()| {
+        Test::ci(&format!("defaults::{name}"), &[Python, Simulation], test)
     };
     vec![
-        sealed("the_rate_fits_the_system_and_is_repeated", the_rate_fits_the_system),
-        sealed("nodes_that_never_joined_are_no_cluster", nodes_that_never_joined),
-        sealed("nodes_can_wait_for_the_first_node", nodes_can_wait_for_the_first_node),
-        sealed("a_run_does_not_wait_for_a_node_that_is_gone", a_node_that_is_gone),
-        sealed("a_run_of_a_search_ends_at_a_panic", a_run_of_a_search_ends_at_a_panic),
-        sealed("an_exit_that_a_fault_excuses_ends_no_run", an_exit_that_a_fault_excuses),
-        sealed("a_panic_that_quotes_the_disk_error_is_like_an_exit", panics_and_disk_errors),
-        sealed("nodes_that_keep_no_data_are_not_restarted", nodes_that_keep_no_data),
-        sealed("nodes_that_flood_each_other_hang", nodes_that_flood_each_other),
+        simulated("the_rate_fits_the_system_and_is_repeated", the_rate_fits_the_system),
+        simulated("nodes_that_never_joined_are_no_cluster", nodes_that_never_joined),
+        simulated("nodes_can_wait_for_the_first_node", nodes_can_wait_for_the_first_node),
+        simulated("a_run_does_not_wait_for_a_node_that_is_gone", a_node_that_is_gone),
+        simulated("a_run_of_a_search_ends_at_a_panic", a_run_of_a_search_ends_at_a_panic),
+        simulated("an_exit_that_a_fault_excuses_ends_no_run", an_exit_that_a_fault_excuses),
+        simulated("a_panic_that_quotes_the_disk_error_is_like_an_exit", panics_and_disk_errors),
+        simulated("nodes_that_keep_no_data_are_not_restarted", nodes_that_keep_no_data),
+        simulated("nodes_that_flood_each_other_hang", nodes_that_flood_each_other),
         Test::ci("defaults::doctor_names_what_is_wrong", &[Python, Namespaces], doctor),
     ]
 }
@@ -32,7 +32,7 @@ const RUN: &str = "--adapter=replicas.toml --world=sealed --seed=1 --faults=none
 /// A folder with `replicas.toml`, which has this further line.
 pub(crate) fn replicas(switch: &str, line: &str) -> TestFolder {
     let dir = TestFolder::new();
-    let description = format!(
+    let adapter_file = format!(
         r#"
         format = 2
         workloads = ["register"]
@@ -44,7 +44,7 @@ pub(crate) fn replicas(switch: &str, line: &str) -> TestFolder {
         {line}
         "#
     );
-    fs::write(dir.path().join("replicas.toml"), description).expect("the folder is ours");
+    fs::write(dir.path().join("replicas.toml"), adapter_file).expect("the folder is ours");
     fs::write(dir.path().join("replicas.py"), include_str!("replicas.py")).expect("it is ours");
     dir
 }

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use test_runner::Requirement::{Fuse, SealedWorld};
+use test_runner::Requirement::{Fuse, Simulation};
 use test_runner::Test;
 
 use crate::binary::{Ended, TestFolder};
@@ -56,17 +56,17 @@ const CASES: &[Case] = &[
 pub(crate) fn tests() -> Vec<Test> {
     let test = |case: &'static Case| {
         let &(world, bug, ..) = case;
-        let requirement = if world == "sealed" { SealedWorld } else { Fuse };
+        let requirement = if world == "sealed" { Simulation } else { Fuse };
         Test::ci(&format!("disk_bugs::{world}::{bug}"), &[requirement], || find(case))
     };
     let others = [
         Test::ci(
             "disk_bugs::a_race_around_a_sync_is_found",
-            &[SealedWorld],
+            &[Simulation],
             a_race_around_a_sync_is_found,
         ),
-        Test::ci("disk_bugs::crash_points_tear_writes", &[SealedWorld], crash_points_tear_writes),
-        Test::ci("disk_bugs::sealed_peers_hear_nothing", &[SealedWorld], || {
+        Test::ci("disk_bugs::crash_points_tear_writes", &[Simulation], crash_points_tear_writes),
+        Test::ci("disk_bugs::simulated_peers_hear_nothing", &[Simulation], || {
             peers_hear_nothing("sealed")
         }),
         Test::ci("disk_bugs::real_peers_hear_nothing", &[Fuse], || peers_hear_nothing("real")),

@@ -42,9 +42,9 @@ pub(crate) fn tests() -> Vec<Test> {
             mistakes_of_commands_are_named,
         ),
         Test::ci(
-            "doctor::defects_of_the_system_are_not_blamed_on_the_description",
+            "doctor::defects_of_the_system_are_not_blamed_on_the_adapter_file",
             &[Python],
-            defects_of_the_system_are_not_blamed_on_the_description,
+            defects_of_the_system_are_not_blamed_on_the_adapter_file,
         ),
         Test::ci(
             "doctor::an_interrupted_doctor_reports_no_success",
@@ -216,7 +216,7 @@ fn mistakes_of_commands_are_named() {
     check(&[(ADAPTER, "", lasting)], &["fault lasting"], &["fault.heal", "no way back"]);
 }
 
-fn defects_of_the_system_are_not_blamed_on_the_description() {
+fn defects_of_the_system_are_not_blamed_on_the_adapter_file() {
     let digest = (ADAPTER, "", "[replica]\ndigest = [\"echo\", \"7 cafe{{ number }}\"]\n");
     let error = (STORE, "import json\n", "import json\nprint('ERROR no copy', flush=True)\n");
     let texts = ["n1: 7 cafe1", "n3: 7 cafe3", "defect of the system", "logged errors", "no copy"];

@@ -1,6 +1,6 @@
 //! The check `durability` in whole runs of the store.
 
-use test_runner::Requirement::SealedWorld;
+use test_runner::Requirement::Simulation;
 use test_runner::Test;
 
 use crate::binary::TestFolder;
@@ -23,11 +23,11 @@ const WORKLOADS: [&str; 11] = [
 pub(crate) fn tests() -> Vec<Test> {
     let of_workload = |workload: &'static str| {
         let name = format!("durability::an_empty_cluster_is_a_lost_write::{workload}");
-        Test::ci(&name, &[SealedWorld], move || an_empty_cluster_is_a_lost_write(workload))
+        Test::ci(&name, &[Simulation], move || an_empty_cluster_is_a_lost_write(workload))
     };
     let others = [
-        Test::ci("durability::the_store_survives_a_failed_fsync", &[SealedWorld], failed_fsync),
-        Test::ci("durability::the_store_recovers_on_seven_nodes", &[SealedWorld], seven_nodes),
+        Test::ci("durability::the_store_survives_a_failed_fsync", &[Simulation], failed_fsync),
+        Test::ci("durability::the_store_recovers_on_seven_nodes", &[Simulation], seven_nodes),
     ];
     WORKLOADS.map(of_workload).into_iter().chain(others).collect()
 }

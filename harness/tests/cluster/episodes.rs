@@ -1,6 +1,6 @@
 //! Faults in episodes, and steps that name the leader or the node of the step before.
 
-use test_runner::Requirement::{Etcd, SealedWorld};
+use test_runner::Requirement::{Etcd, Simulation};
 use test_runner::Test;
 
 use crate::events::{STORE, history, run};
@@ -9,32 +9,32 @@ pub(crate) fn tests() -> Vec<Test> {
     vec![
         Test::ci(
             "episodes::the_load_ends_once_a_node_is_down_for_good",
-            &[SealedWorld, Etcd],
+            &[Simulation, Etcd],
             the_load_ends_once_a_node_is_down_for_good,
         ),
         Test::ci(
             "episodes::an_episode_can_wait_for_the_recovery",
-            &[SealedWorld],
+            &[Simulation],
             an_episode_can_wait_for_the_recovery,
         ),
         Test::ci(
             "episodes::a_run_that_stops_early_is_the_same_until_then",
-            &[SealedWorld],
+            &[Simulation],
             a_run_that_stops_early_is_the_same_until_then,
         ),
         Test::ci(
             "episodes::no_later_fault_cures_a_stuck_node",
-            &[SealedWorld],
+            &[Simulation],
             no_later_fault_cures_a_stuck_node,
         ),
         Test::ci(
             "episodes::a_step_may_be_missed_only_if_another_acts",
-            &[SealedWorld],
+            &[Simulation],
             a_step_may_be_missed_only_if_another_acts,
         ),
         Test::ci(
             "episodes::a_crash_of_all_includes_stalled_nodes",
-            &[SealedWorld],
+            &[Simulation],
             a_crash_of_all_includes_stalled_nodes,
         ),
     ]

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::Value;
-use test_runner::Requirement::{Etcd, SealedWorld};
+use test_runner::Requirement::{Etcd, Simulation};
 use test_runner::Test;
 
 use crate::binary::{Ended, TestFolder};
@@ -16,36 +16,36 @@ pub(crate) fn tests() -> Vec<Test> {
     vec![
         Test::ci(
             "events::a_run_is_the_same_up_to_its_strike",
-            &[SealedWorld, Etcd],
+            &[Simulation, Etcd],
             a_run_is_the_same_up_to_its_strike,
         ),
         Test::ci(
             "events::every_kind_of_event_begins_a_fault",
-            &[SealedWorld],
+            &[Simulation],
             every_kind_of_event_begins_a_fault,
         ),
         Test::ci(
             "events::a_step_that_cannot_work_says_why",
-            &[SealedWorld],
+            &[Simulation],
             a_step_that_cannot_work_says_why,
         ),
-        Test::ci("events::a_search_finds_a_short_window", &[SealedWorld], || {
+        Test::ci("events::a_search_finds_a_short_window", &[Simulation], || {
             search_short_window(3);
         }),
         Test::full(
             "events::searches_aim_at_a_short_window",
-            &[SealedWorld],
+            &[Simulation],
             searches_aim_at_a_short_window,
         ),
-        Test::ci("events::an_ending_shows_lost_data", &[SealedWorld], an_ending_shows_lost_data),
+        Test::ci("events::an_ending_shows_lost_data", &[Simulation], an_ending_shows_lost_data),
         Test::ci(
-            "events::a_sealed_node_can_lose_a_folder",
-            &[SealedWorld],
-            a_sealed_node_can_lose_a_folder,
+            "events::a_simulated_node_can_lose_a_folder",
+            &[Simulation],
+            a_simulated_node_can_lose_a_folder,
         ),
         Test::ci(
             "events::each_node_leads_and_one_only_reads",
-            &[SealedWorld],
+            &[Simulation],
             each_node_leads_and_one_only_reads,
         ),
     ]
@@ -209,7 +209,7 @@ fn each_node_leads_and_one_only_reads() {
     run(&format!("{STORE} --workload=lock --read-only-nodes=1"), &[], 254);
 }
 
-fn a_sealed_node_can_lose_a_folder() {
+fn a_simulated_node_can_lose_a_folder() {
     let steps = ["2s for 5s: corrupt-file others-away, remove-folder"];
     let (dir, _) = run(&format!("{STORE} --time-limit=12s"), &steps, 0);
     let faults = dir.only_run().installed("corrupt-file");

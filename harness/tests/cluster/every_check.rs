@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use report::checklist::{self, OF_RUN};
 use serde_json::{Value, json};
-use test_runner::Requirement::{Busybox, OrdinaryUser, Python, SealedWorld};
+use test_runner::Requirement::{Busybox, OrdinaryUser, Python, Simulation};
 use test_runner::Test;
 
 use self::Situation::{BusyMachine, Compose, CutOff, Elsewhere, Nodes, Store};
 use crate::project::{Project, WEB, assertion, load, service};
 
 pub(crate) fn tests() -> Vec<Test> {
-    let needs = [OrdinaryUser, SealedWorld, Python, Busybox];
+    let needs = [OrdinaryUser, Simulation, Python, Busybox];
     vec![
         Test::quick("every_check::has_a_row", &[], every_check_has_a_row),
         Test::ci("every_check::is_invalid_unknown_and_valid", &needs, each_row_holds).cpu_heavy(),

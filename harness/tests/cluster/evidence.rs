@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use test_runner::Requirement::{Fuse, Python, SealedWorld};
+use test_runner::Requirement::{Fuse, Python, Simulation};
 use test_runner::Test;
 
 use crate::binary::TestFolder;
@@ -20,11 +20,11 @@ const IN_BOTH_WORLDS: [(&str, InWorld); 4] = [
 pub(crate) fn tests() -> Vec<Test> {
     let mut tests = vec![Test::ci(
         "evidence::no_write_hides_the_loss_of_an_outage",
-        &[Python, SealedWorld],
+        &[Python, Simulation],
         no_write_hides_the_loss,
     )];
     for (name, test) in IN_BOTH_WORLDS {
-        for (world, requirement) in [("sealed", SealedWorld), ("real", Fuse)] {
+        for (world, requirement) in [("sealed", Simulation), ("real", Fuse)] {
             let name = format!("evidence::{world}::{name}");
             tests.push(Test::ci(&name, &[Python, requirement], move || test(world)));
         }
@@ -49,7 +49,7 @@ impl Server {
     fn describe(&self) -> TestFolder {
         let Server { before, folder, switch } = self;
         let dir = TestFolder::new();
-        let description = format!(
+        let adapter_file = format!(
             r#"
             format = 2
             workloads = ["register"]
@@ -60,7 +60,7 @@ impl Server {
             exits.shutdown = 143
             "#
         );
-        fs::write(dir.path().join("mine.toml"), description).expect("the folder is ours");
+        fs::write(dir.path().join("mine.toml"), adapter_file).expect("the folder is ours");
         fs::write(dir.path().join("flawed.py"), include_str!("flawed.py")).expect("it is ours");
         dir
     }

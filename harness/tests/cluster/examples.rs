@@ -1,10 +1,10 @@
-//! The descriptions in `harness/examples`, used as `docs/reference/examples.md` says.
+//! The adapter files in `harness/examples`, used as `docs/reference/examples.md` says.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use systems::Adapter;
-use test_runner::Requirement::{Clocks, Dqlite, MongoDb, Namespaces, Python, SealedWorld};
+use test_runner::Requirement::{Clocks, Dqlite, MongoDb, Namespaces, Python, Simulation};
 use test_runner::Test;
 
 use crate::binary::{Ended, TestFolder};
@@ -12,7 +12,11 @@ use crate::common::install;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::quick("examples::every_description_can_be_read", &[], every_description_can_be_read),
+        Test::quick(
+            "examples::every_adapter_file_can_be_read",
+            &[],
+            every_adapter_file_can_be_read,
+        ),
         Test::ci(
             "examples::a_concurrent_client_outlives_timeouts",
             &[Python],
@@ -30,7 +34,7 @@ pub(crate) fn tests() -> Vec<Test> {
         ),
         Test::full(
             "examples::dqlite_is_valid_under_faults",
-            &[SealedWorld, Dqlite, Python],
+            &[Simulation, Dqlite, Python],
             dqlite_is_valid_under_faults,
         ),
         Test::full(
@@ -74,7 +78,7 @@ fn assert_valid_under(dir: &TestFolder, ended: &Ended, faults: &str) {
     dir.assert_nothing_runs();
 }
 
-fn every_description_can_be_read() {
+fn every_adapter_file_can_be_read() {
     let entries = fs::read_dir(EXAMPLES).expect("the checkout has examples").flatten();
     let files = entries.map(|entry| entry.path().join("adapter.toml")).filter(|file| file.exists());
     let read = |file: PathBuf| Adapter::read(&file).unwrap_or_else(|error| panic!("{error}"));
@@ -160,7 +164,7 @@ fn mongodb_is_valid_under_operators() {
 
 fn a_concurrent_client_outlives_timeouts() {
     let dir = TestFolder::new();
-    let description = format!(
+    let adapter_file = format!(
         r#"
         format = 2
         workloads = ["register"]
@@ -170,7 +174,7 @@ fn a_concurrent_client_outlives_timeouts() {
         client.run = ["sh", "-c", "echo started >&2; exec python3 -B {EXAMPLES}/adapter/client.py"]
         "#
     );
-    fs::write(dir.path().join("adapter.toml"), description).expect("the folder is ours");
+    fs::write(dir.path().join("adapter.toml"), adapter_file).expect("the folder is ours");
     let options = "--adapter=adapter.toml --nodes=1 --rate=40 --time-limit=5s --faults=none --operation-timeout=500ms";
     dir.expect_run(0, &Vec::from_iter(options.split(' ').chain(["--step=1s for 2s: pause all"])));
     let run = dir.only_run();

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use nix::sys::signal::{Signal, kill};
-use test_runner::Requirement::{Python, SealedWorld};
+use test_runner::Requirement::{Python, Simulation};
 use test_runner::Test;
 
 use crate::binary::{Ended, Running, TestFolder};
@@ -12,25 +12,25 @@ use crate::common::witness;
 use crate::nights::{json, text};
 
 pub(crate) fn tests() -> Vec<Test> {
-    let sealed = |name: &str, test: fn()| {
-        Test::ci(&format!("exit_codes::{name}"), &[Python, SealedWorld], test)
+    let simulated = |name: &str, test: fn()| {
+        Test::ci(&format!("exit_codes::{name}"), &[Python, Simulation], test)
     };
     vec![
-        sealed("a_violation_of_the_sealed_test_run_is_a_finding", violation_of_the_test_run),
-        sealed("a_node_that_spins_is_a_finding", a_node_that_spins),
-        sealed("a_cluster_that_stays_down_did_not_recover", a_cluster_that_stays_down),
-        sealed("a_search_without_verdicts_gives_the_reasons", a_search_without_verdicts),
-        sealed("a_stopped_search_is_not_finished", a_stopped_search),
-        sealed("the_loss_of_an_old_key_is_seen", the_loss_of_an_old_key),
-        sealed("no_write_hides_the_loss_of_the_last_restart", no_write_hides_the_loss),
-        sealed("a_final_read_that_fails_is_no_recovery", a_final_read_that_fails),
+        simulated("a_violation_of_the_simulated_test_run_is_a_finding", violation_of_the_test_run),
+        simulated("a_node_that_spins_is_a_finding", a_node_that_spins),
+        simulated("a_cluster_that_stays_down_did_not_recover", a_cluster_that_stays_down),
+        simulated("a_search_without_verdicts_gives_the_reasons", a_search_without_verdicts),
+        simulated("a_stopped_search_is_not_finished", a_stopped_search),
+        simulated("the_loss_of_an_old_key_is_seen", the_loss_of_an_old_key),
+        simulated("no_write_hides_the_loss_of_the_last_restart", no_write_hides_the_loss),
+        simulated("a_final_read_that_fails_is_no_recovery", a_final_read_that_fails),
         Test::quick(
             "exit_codes::a_client_that_crashes_is_unknown",
-            &[Python, SealedWorld],
+            &[Python, Simulation],
             a_client_that_crashes,
         ),
-        sealed("changes_after_the_last_fault_prove_nothing", changes_after_the_last_fault),
-        sealed("a_search_keeps_to_the_given_faults", a_search_keeps_to_the_given_faults),
+        simulated("changes_after_the_last_fault_prove_nothing", changes_after_the_last_fault),
+        simulated("a_search_keeps_to_the_given_faults", a_search_keeps_to_the_given_faults),
         Test::ci("exit_codes::a_stopped_suite_repeats_the_cut_run", &[Python], a_stopped_suite),
         Test::quick("exit_codes::a_hangup_heals_the_faults", &[Python], a_hangup_heals_the_faults),
     ]
@@ -42,7 +42,7 @@ const HUNT: &str = "hunt --adapter=mine.toml --jobs=1 --seed=1 --explain-budget=
 /// A folder with `mine.toml`, whose server has this defect.
 pub(crate) fn folder_with(switch: &str) -> TestFolder {
     let dir = TestFolder::new();
-    let description = format!(
+    let adapter_file = format!(
         r#"
         format = 2
         workloads = ["register"]
@@ -55,7 +55,7 @@ pub(crate) fn folder_with(switch: &str) -> TestFolder {
         "#,
         mark = dir.path().join("in-force").display()
     );
-    fs::write(dir.path().join("mine.toml"), description).expect("the folder is ours");
+    fs::write(dir.path().join("mine.toml"), adapter_file).expect("the folder is ours");
     fs::write(dir.path().join("flawed.py"), include_str!("flawed.py")).expect("it is ours");
     dir
 }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use test_runner::Requirement::{Go, Python, SealedWorld};
+use test_runner::Requirement::{Go, Python, Simulation};
 use test_runner::Test;
 
 use crate::binary::{Ended, TestFolder};
@@ -17,7 +17,7 @@ pub(crate) fn tests() -> Vec<Test> {
         Test::ci("first_steps::your_own_system_works", &[Python], || {
             your_own_system_works(Length::Shortened)
         }),
-        Test::ci("first_steps::the_tutorial_works", &[SealedWorld, Python], || {
+        Test::ci("first_steps::the_tutorial_works", &[Simulation, Python], || {
             the_tutorial_works("sealed")
         }),
         Test::full("first_steps::the_tutorial_works_without_simulation", &[Python], || {
@@ -28,7 +28,7 @@ pub(crate) fn tests() -> Vec<Test> {
         Test::ci("first_steps::the_client_in_rust_works", &[Python], || the_client_works("rust")),
         Test::ci(
             "first_steps::printed_commands_of_run_work",
-            &[SealedWorld],
+            &[Simulation],
             printed_commands_of_run_work,
         ),
         Test::full("first_steps::the_quick_start_works_unchanged", &[], || {

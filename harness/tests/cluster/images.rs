@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::{Value, json};
-use test_runner::Requirement::{Etcd, Fuse, Namespaces, OrdinaryUser, SealedWorld};
+use test_runner::Requirement::{Etcd, Fuse, Namespaces, OrdinaryUser, Simulation};
 use test_runner::Test;
 
 use crate::binary::{Ended, TestFolder};
@@ -17,30 +17,30 @@ pub(crate) fn tests() -> Vec<Test> {
     vec![
         Test::ci(
             "images::the_settings_of_an_image_apply",
-            &[OrdinaryUser, SealedWorld],
+            &[OrdinaryUser, Simulation],
             the_settings_of_an_image_apply,
         )
         .real_time(),
         Test::quick(
             "images::files_are_written_into_the_container",
-            &[OrdinaryUser, SealedWorld],
+            &[OrdinaryUser, Simulation],
             files_are_written_into_the_container,
         )
         .real_time(),
         Test::ci(
             "images::a_volume_loses_what_was_not_synced",
-            &[OrdinaryUser, SealedWorld, Fuse, Etcd],
+            &[OrdinaryUser, Simulation, Fuse, Etcd],
             a_volume_loses_what_was_not_synced,
         )
         .real_time(),
         Test::ci(
             "images::data_outside_of_the_volumes_is_named",
-            &[OrdinaryUser, SealedWorld],
+            &[OrdinaryUser, Simulation],
             data_outside_of_the_volumes_is_named,
         ),
         Test::ci(
             "images::a_replay_has_the_recorded_image",
-            &[OrdinaryUser, SealedWorld],
+            &[OrdinaryUser, Simulation],
             a_replay_has_the_recorded_image,
         ),
         Test::ci(
@@ -50,7 +50,7 @@ pub(crate) fn tests() -> Vec<Test> {
         ),
         Test::ci(
             "images::a_replay_enters_the_image_of_the_harness",
-            &[OrdinaryUser, SealedWorld],
+            &[OrdinaryUser, Simulation],
             a_replay_enters_the_image_of_the_harness,
         ),
     ]
@@ -78,7 +78,7 @@ while read -r request; do
 done
 "#;
 
-const DESCRIPTION: &str = r#"
+const ADAPTER_FILE: &str = r#"
 format = 2
 workloads = ["unique-ids"]
 node = { image = "db.tar", env = { OWN = "{{ node }}" } }
@@ -186,7 +186,7 @@ fn write_sleeper(path: &Path, version: &str) {
 fn with_sleeper() -> TestFolder {
     let dir = TestFolder::new();
     write_sleeper(&dir.path().join("db.tar"), "v1");
-    for (name, text) in [("adapter.toml", DESCRIPTION), ("client.sh", CLIENT)] {
+    for (name, text) in [("adapter.toml", ADAPTER_FILE), ("client.sh", CLIENT)] {
         fs::write(dir.path().join(name), text).expect("the folder is ours");
     }
     dir
@@ -231,7 +231,7 @@ fn the_settings_of_an_image_apply() {
     }
     fs::write(
         dir.path().join("adapter.toml"),
-        DESCRIPTION.replace("env =", "entrypoint = [], start = ['python3'], env ="),
+        ADAPTER_FILE.replace("env =", "entrypoint = [], start = ['python3'], env ="),
     )
     .expect("it is ours");
     let missing = expect(&dir, 255, &restart, &[]);
@@ -245,7 +245,7 @@ fn files_are_written_into_the_container() {
     let conf = elsewhere.path().join("db.conf");
     fs::write(&conf, "of the machine").expect("the folder is ours");
     let conf = conf.to_str().expect("it is text");
-    let description = format!(
+    let adapter_file = format!(
         r#"format = 2
         workloads = ["unique-ids"]
         client = {{ image = "db.tar", entrypoint = ["sh"], run = ["./client.sh"] }}
@@ -260,7 +260,7 @@ fn files_are_written_into_the_container() {
             {{ path = "own", text = "in the data" }},
         ]"#
     );
-    fs::write(dir.path().join("adapter.toml"), description).expect("the folder is ours");
+    fs::write(dir.path().join("adapter.toml"), adapter_file).expect("the folder is ours");
     // A real run may end before a restarted node has printed everything.
     for (world, again) in
         [("real", ""), ("sealed --ending restart --settle 1s", "n2\nchanged\nchanged\n")]
@@ -278,7 +278,7 @@ fn a_volume_loses_what_was_not_synced() {
     let config = json!({"Entrypoint": ["etcd"], "Env": ["ETCD_DATA_DIR=/data/etcd"], "Volumes": {"/data": {}}});
     let etcd = programs(&[&Etcd.path().to_string_lossy()]);
     write_image(&dir.path().join("etcd.tar"), vec![etcd], config);
-    let description = r#"
+    let adapter_file = r#"
         format = 2
         settings.lazy.values = ["false", "true"]
         client.protocol = "etcd"
@@ -287,7 +287,7 @@ fn a_volume_loses_what_was_not_synced() {
         image = "etcd.tar"
         start = ["--listen-client-urls=http://{{ address }}", "--advertise-client-urls=http://{{ address }}", "--unsafe-no-fsync={{ settings.lazy }}"]
     "#;
-    fs::write(dir.path().join("adapter.toml"), description).expect("the folder is ours");
+    fs::write(dir.path().join("adapter.toml"), adapter_file).expect("the folder is ours");
     let run = "--adapter adapter.toml --nodes 1 --workload set --rate 20 --seed 1 --time-limit 3s --faults none --ending power-loss";
     expect(&dir, 0, &format!("{run} --world sealed"), &[]);
     let replay = expect(&dir, 0, "replay results/latest", &[]);
@@ -305,7 +305,7 @@ fn a_volume_loses_what_was_not_synced() {
 fn data_outside_of_the_volumes_is_named() {
     let dir = with_sleeper();
     let start = "entrypoint = ['sh', '-c', 'echo data >>/srv/log; exec db 1000'], env =";
-    fs::write(dir.path().join("adapter.toml"), DESCRIPTION.replace("env =", start))
+    fs::write(dir.path().join("adapter.toml"), ADAPTER_FILE.replace("env =", start))
         .expect("it is ours");
     let run = format!(
         "{SHORT} --faults none --time-limit 2s --world sealed --ending power-loss --settle 1s"
@@ -347,7 +347,7 @@ fn a_name_is_exported_once() {
     crate::common::install(&dir.path().join("docker.sh"), &dir.path().join("docker"));
     let only_docker = [("PATH", dir.path().to_str().expect("it is text"))];
     let with_name = |name: &str, code| {
-        fs::write(dir.path().join("adapter.toml"), DESCRIPTION.replace("db.tar", name))
+        fs::write(dir.path().join("adapter.toml"), ADAPTER_FILE.replace("db.tar", name))
             .expect("it is ours");
         expect(&dir, code, &format!("{SHORT} --faults none --time-limit 1s"), &only_docker)
     };
@@ -366,7 +366,7 @@ fn a_name_is_exported_once() {
     );
 }
 
-/// The image has only the files that the run has used. The description is gone from the machine.
+/// The image has only the files that the run has used. The adapter file is gone from the machine.
 fn a_replay_enters_the_image_of_the_harness() {
     let dir = with_sleeper();
     let system = dir.path().join("system");

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use systems::seed::stream;
-use test_runner::Requirement::{Namespaces, Python, SealedWorld};
+use test_runner::Requirement::{Namespaces, Python, Simulation};
 use test_runner::Test;
 
 use crate::binary::{Running, TestFolder};
@@ -26,7 +26,7 @@ pub(crate) fn tests() -> Vec<Test> {
     tests.extend([
         Test::ci("killed_campaigns::a_silent_crash_is_kept", &[Python], a_silent_crash_is_kept),
         Test::ci("killed_campaigns::a_full_disk", &[Python, Namespaces], a_full_disk),
-        Test::ci("killed_campaigns::crash_points", &[Python, SealedWorld], crash_points),
+        Test::ci("killed_campaigns::crash_points", &[Python, Simulation], crash_points),
     ]);
     tests
 }

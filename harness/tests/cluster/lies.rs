@@ -118,7 +118,7 @@ pub(crate) fn tests() -> Vec<Test> {
         in_tier(&format!("lies::{name}"), requirements, || run(case))
     };
     let doctor = Test::ci("lies::doctor_awaits_late_elements", &[Namespaces], || {
-        let dir = with_description("gossips", "promises.set = 'set-full'");
+        let dir = with_adapter_file("gossips", "promises.set = 'set-full'");
         // The control fails, because the client of this mock answers without its nodes.
         let ended = dir.expect_run(1, &["doctor", "--adapter=liar.toml"]);
         assert!(ended.stdout.contains("\nfailed: control set\n"), "{}", ended.stdout);
@@ -127,7 +127,7 @@ pub(crate) fn tests() -> Vec<Test> {
 }
 
 /// A folder with `liar.toml`, which has this further line.
-fn with_description(switch: &str, line: &str) -> TestFolder {
+fn with_adapter_file(switch: &str, line: &str) -> TestFolder {
     let dir = TestFolder::new();
     let program = std::env::current_exe().expect("a running program has a path");
     // Only a server that replaces its shell gets the clock of the harness.
@@ -148,7 +148,7 @@ fn with_description(switch: &str, line: &str) -> TestFolder {
 
 fn run(&(_, switch, options, code, texts): &Case) {
     let line = if switch == "only-leader-serves" { "cluster.failover = false" } else { "" };
-    let dir = with_description(switch, line);
+    let dir = with_adapter_file(switch, line);
     let recovery_limit = if code == 0 { "30s" } else { "3s" };
     let arguments = format!(
         "--system=command --adapter=liar.toml --platform=namespaces --workload=set --nodes=3 --keys=1 \

@@ -4,19 +4,19 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use test_runner::Requirement::{Python, SealedWorld};
+use test_runner::Requirement::{Python, Simulation};
 use test_runner::Test;
 
 use crate::binary::{Ended, TestFolder};
 use crate::common::install;
 
 pub(crate) fn tests() -> Vec<Test> {
-    let test = |name, body: fn()| Test::ci(name, &[SealedWorld, Python], body);
+    let test = |name, body: fn()| Test::ci(name, &[Simulation, Python], body);
     vec![
         test("living_with_findings::a_finding_arrives_small", a_finding_arrives_small),
         test(
-            "living_with_findings::a_description_limits_the_failover",
-            a_description_limits_the_failover,
+            "living_with_findings::an_adapter_file_limits_the_failover",
+            an_adapter_file_limits_the_failover,
         ),
         test("living_with_findings::doctor_finds_a_wrong_client", doctor_finds_a_wrong_client),
         test("living_with_findings::a_run_travels", a_run_travels),
@@ -153,7 +153,7 @@ fn a_run_travels() {
     let built = Path::new(env!("CARGO_BIN_EXE_harness"));
     let run = format!("\"$0\" {RUN} --time-limit 2s --step '1s for 300ms: kill one'");
     let run = run.replace("adapter.toml", "tests/adapter.toml");
-    // The server imports a module, and lies above the description.
+    // The server imports a module, and lies above the adapter file.
     let prepare = "mkdir ci && cd ci && \"$0\" init tests && mv tests/store.py . && : > helper.py \
                    && sed -i 's/^import json/import helper, json/' store.py \
                    && sed -i 's|/store.py|/../store.py|' tests/adapter.toml";
@@ -366,12 +366,12 @@ fn digests_of_a_running_cluster_count() {
         project.0.start_command(project.0.command_of("python3".as_ref(), arguments))
     };
     let _nodes = [start(&["store.py", &primary, "."]), start(&["store.py", &proxy, ".", &primary])];
-    let description = format!(
+    let adapter_file = format!(
         "format = 2\nworkloads = ['register']\n[external]\naddresses = ['{primary}', '{proxy}']\n\
  [client]\nrun = ['python3', '{{{{ here }}}}/client.py']\n\
  [replica]\ndigest = ['echo', '7', '{{{{ address }}}}']\n"
     );
-    fs::write(project.0.path().join("running.toml"), description).expect("it is our folder");
+    fs::write(project.0.path().join("running.toml"), adapter_file).expect("it is our folder");
     project.expect(
         1,
         "--adapter running.toml --faults none --keys 1 --rate 30 --time-limit 2s",
@@ -411,7 +411,7 @@ fn a_kept_test_outlives_its_event() {
 fn a_refused_call_is_no_finding() {
     let project = Project::new("'kill'");
     project.repair_cache();
-    // Linux refuses these arguments of `ptrace` with ESRCH, and a sealed world refuses the call.
+    // Linux refuses these arguments of `ptrace` with ESRCH, and a simulation refuses the call.
     project.at_restart(
         "import ctypes; ctypes.CDLL(None, use_errno=True).ptrace(7, 1 << 30, 0, 0); assert ctypes.get_errno() == 3",
     );
@@ -433,7 +433,7 @@ fn a_page_has_the_last_words() {
     let project = Project::new("'kill'");
     project.repair_cache();
     project.at_restart("print('cannot load: segment 7 is missing', flush=True); os._exit(1)");
-    // The sealed world refuses SO_ZEROCOPY, which must cast no doubt on the finding.
+    // The simulation refuses SO_ZEROCOPY, which must cast no doubt on the finding.
     let zero_copy = "with contextlib.suppress(OSError): socket.socket().setsockopt(1, 60, 1)";
     project.edit("store.py", "def main() -> None:\n", &format!("def main():\n    {zero_copy}\n"));
     project.expect(1, &format!("{HUNT} --findings 1 --explain-budget 0s"), &[]);
@@ -452,7 +452,7 @@ fn a_page_has_the_last_words() {
 }
 
 /// The example has no failover: its writes stop while n1 is away.
-fn a_description_limits_the_failover() {
+fn an_adapter_file_limits_the_failover() {
     let project = Project::new("'kill'");
     project.repair_cache();
     project.edit("adapter.toml", "format = 2", "format = 2\nlimit = ['failover under 2s']");

@@ -1,10 +1,10 @@
-//! A node has the same machine in the real world, in a sealed one, and in an image: one table of
+//! A node has the same machine in the real world, in a simulated one, and in an image: one table of
 //! probes runs in all of them.
 
 use std::fs;
 
 use serde_json::json;
-use test_runner::Requirement::{Fuse, Namespaces, OrdinaryUser, SealedWorld};
+use test_runner::Requirement::{Fuse, Namespaces, OrdinaryUser, Simulation};
 use test_runner::{Requirement, Test};
 
 use crate::binary::TestFolder;
@@ -12,12 +12,12 @@ use crate::images::{programs, texts, write_image};
 
 pub(crate) fn tests() -> Vec<Test> {
     const REAL: &[Requirement] = &[OrdinaryUser, Namespaces, Fuse];
-    const SEALED: &[Requirement] = &[OrdinaryUser, SealedWorld];
+    const SIMULATED: &[Requirement] = &[OrdinaryUser, Simulation];
     vec![
         Test::ci("machine::real", REAL, || probe("real", Origin::Machine)),
-        Test::ci("machine::sealed", SEALED, || probe("sealed", Origin::Machine)),
+        Test::ci("machine::simulated", SIMULATED, || probe("sealed", Origin::Machine)),
         Test::ci("machine::real_image", REAL, || probe("real", Origin::Image)),
-        Test::ci("machine::sealed_image", SEALED, || probe("sealed", Origin::Image)),
+        Test::ci("machine::simulated_image", SIMULATED, || probe("sealed", Origin::Image)),
     ]
 }
 
@@ -108,7 +108,7 @@ while read -r request; do
 done
 "#;
 
-const DESCRIPTION: &str = r#"
+const ADAPTER_FILE: &str = r#"
 format = 2
 workloads = ["unique-ids"]
 cluster.init = ["sh", "-c", "getent hosts n2 && test -e /tmp/MARK-n1"]
@@ -147,9 +147,9 @@ fn write_system(dir: &TestFolder, mark: &str, origin: Origin) {
             "image = 'db.tar'"
         }
     };
-    let description = DESCRIPTION.replace("MARK", mark).replace("IMAGE", image);
+    let adapter_file = ADAPTER_FILE.replace("MARK", mark).replace("IMAGE", image);
     for (name, text) in [
-        ("adapter.toml", description.as_str()),
+        ("adapter.toml", adapter_file.as_str()),
         ("probes.sh", &script),
         ("client.sh", CLIENT),
         ("named", "of the description"),

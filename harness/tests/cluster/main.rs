@@ -11,6 +11,7 @@
 #[path = "../common/mod.rs"]
 mod common;
 
+mod adapted;
 mod again;
 mod agreement;
 mod answers;
@@ -28,7 +29,6 @@ mod crashes;
 mod damaged_states;
 mod debugging;
 mod defaults;
-mod described;
 mod disk_bugs;
 mod doctor;
 mod durability;
@@ -39,7 +39,6 @@ mod every_check;
 mod evidence;
 mod examples;
 mod exit_codes;
-mod figures;
 mod first_steps;
 mod held;
 mod images;
@@ -50,6 +49,7 @@ mod lies;
 mod living_with_findings;
 mod machine;
 mod manual;
+mod metrics;
 mod named_faults;
 mod nights;
 mod one_finding_per_defect;
@@ -66,12 +66,12 @@ mod run_folder;
 mod running_damage;
 mod saver;
 mod scripts;
-mod sealed;
-mod sealed_host;
-mod sealed_watchers;
 mod secrets;
 mod services;
 mod shards;
+mod simulated;
+mod simulated_host;
+mod simulated_watchers;
 mod small_raft;
 mod templates;
 mod upgrades;
@@ -86,7 +86,7 @@ fn main() {
         ["saver", bug, state, data, address, ref peers @ ..] => {
             saver::node(bug, state, data, address, peers)
         }
-        ["stack", defect] => described::client(defect),
+        ["stack", defect] => adapted::client(defect),
         // The tests mostly wait, so several share a core.
         _ => test_runner::main(tests(), 3),
     }
@@ -99,7 +99,7 @@ fn tests() -> Vec<test_runner::Test> {
         valid_runs::tests(),
         combined::tests(),
         upgrades::tests(),
-        described::tests(),
+        adapted::tests(),
         protocols::tests(),
         bugs::tests(),
         published_bugs::tests(),
@@ -120,7 +120,7 @@ fn tests() -> Vec<test_runner::Test> {
         controls::tests(),
         defaults::tests(),
         doctor::tests(),
-        figures::tests(),
+        metrics::tests(),
         costs::tests(),
         first_steps::tests(),
         manual::tests(),
@@ -130,14 +130,14 @@ fn tests() -> Vec<test_runner::Test> {
         living_with_findings::tests(),
         small_raft::tests(),
         named_faults::tests(),
-        sealed::tests(),
+        simulated::tests(),
         disk_bugs::tests(),
         crashes::tests(),
         damaged_states::tests(),
         running_damage::tests(),
-        sealed_host::tests(),
+        simulated_host::tests(),
         other_machines::tests(),
-        sealed_watchers::tests(),
+        simulated_watchers::tests(),
         debugging::tests(),
         episodes::tests(),
         events::tests(),

@@ -7,7 +7,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use test_runner::Requirement::{Etcd, Namespaces, Python, SealedWorld};
+use test_runner::Requirement::{Etcd, Namespaces, Python, Simulation};
 use test_runner::Test;
 
 use crate::first_steps::{CHECKOUT, Installed, exit_code};
@@ -19,7 +19,7 @@ pub(crate) fn tests() -> Vec<Test> {
         Test::quick("manual::every_page_is_in_the_book", &[], every_page_is_in_the_book),
         Test::full(
             "manual::the_guides_work",
-            &[Namespaces, SealedWorld, Python, Etcd],
+            &[Namespaces, Simulation, Python, Etcd],
             the_guides_work,
         ),
     ]
@@ -90,7 +90,7 @@ fn every_link_has_a_target() {
     assert!(broken.is_empty(), "links without a target:\n{}", broken.join("\n"));
 }
 
-/// Covers hints, help, comments, descriptions and scripts.
+/// Covers hints, help, comments, adapter files and scripts.
 fn every_hint_names_a_page() {
     let readme = in_checkout("README.md");
     let folders = ["harness", "server", "workloads", "proto", "deploy", ".ci", ".github"];

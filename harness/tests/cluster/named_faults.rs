@@ -1,16 +1,16 @@
 //! Steps that name their nodes and values, and crashes during disk faults, in both worlds.
 
 use serde_json::{Value, json};
-use test_runner::Requirement::{Fuse, Namespaces, SealedWorld};
+use test_runner::Requirement::{Fuse, Namespaces, Simulation};
 use test_runner::Test;
 
 use crate::binary::TestFolder;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::ci("named_faults::act_in_a_sealed_world", &[SealedWorld], || act("sealed")),
+        Test::ci("named_faults::act_in_a_simulation", &[Simulation], || act("sealed")),
         Test::ci("named_faults::act_in_the_real_world", &[Namespaces, Fuse], || act("real")),
-        Test::ci("named_faults::are_drawn", &[SealedWorld], are_drawn),
+        Test::ci("named_faults::are_drawn", &[Simulation], are_drawn),
     ]
 }
 

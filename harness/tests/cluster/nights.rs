@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
-use test_runner::Requirement::{Clocks, Fuse, SealedWorld};
+use test_runner::Requirement::{Clocks, Fuse, Simulation};
 use test_runner::Test;
 
 use crate::binary::TestFolder;
@@ -19,7 +19,7 @@ pub(crate) fn tests() -> Vec<Test> {
         Test::ci("nights::a_failure_outlasts_later_nights", &[], a_failure_outlasts_later_nights),
         Test::ci(
             "nights::slow_elections_are_a_regression",
-            &[SealedWorld],
+            &[Simulation],
             slow_elections_are_a_regression,
         ),
         Test::quick("nights::other_files_are_never_removed", &[], other_files_are_never_removed),

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use test_runner::Requirement::{Python, SealedWorld};
+use test_runner::Requirement::{Python, Simulation};
 use test_runner::Test;
 
 use crate::binary::TestFolder;
@@ -10,13 +10,16 @@ use crate::binary::TestFolder;
 use crate::exit_codes::expect;
 
 pub(crate) fn tests() -> Vec<Test> {
-    let sealed = |name: &str, test: fn()| {
-        Test::ci(&format!("one_finding_per_defect::{name}"), &[Python, SealedWorld], test)
+    let simulated = |name: &str, test: fn()| {
+        Test::ci(&format!("one_finding_per_defect::{name}"), &[Python, Simulation], test)
     };
     vec![
-        sealed("an_accepted_stale_read_does_not_cover_a_lost_write", stale_reads_and_lost_writes),
-        sealed("the_exit_of_one_node_hides_no_loss_and_no_hang", beside_an_exit),
-        sealed("a_crash_at_the_start_of_a_fifth_node_fails_a_search", a_crash_of_a_fifth_node),
+        simulated(
+            "an_accepted_stale_read_does_not_cover_a_lost_write",
+            stale_reads_and_lost_writes,
+        ),
+        simulated("the_exit_of_one_node_hides_no_loss_and_no_hang", beside_an_exit),
+        simulated("a_crash_at_the_start_of_a_fifth_node_fails_a_search", a_crash_of_a_fifth_node),
     ]
 }
 

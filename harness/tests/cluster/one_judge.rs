@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use test_runner::Requirement::{Python, SealedWorld};
+use test_runner::Requirement::{Python, Simulation};
 use test_runner::Test;
 
 use crate::binary::TestFolder;
@@ -10,17 +10,17 @@ use crate::exit_codes::{expect, folder_with, night};
 use crate::nights::{reachable, text};
 
 pub(crate) fn tests() -> Vec<Test> {
-    let sealed = |name: &str, test: fn()| {
-        Test::ci(&format!("one_judge::{name}"), &[Python, SealedWorld], test)
+    let simulated = |name: &str, test: fn()| {
+        Test::ci(&format!("one_judge::{name}"), &[Python, Simulation], test)
     };
     // The runner hides the namespaces from these tests.
     let real = |name: &str, test: fn()| Test::ci(&format!("one_judge::{name}"), &[Python], test);
     vec![
-        sealed("every_source_has_the_same_row_for_a_crash", every_source_has_the_same_row),
-        sealed("every_source_has_controls", every_source_has_controls),
-        sealed("a_documented_loss_is_no_crash_point", a_documented_loss),
-        sealed("a_cluster_that_never_starts_fails_a_suite", a_cluster_that_never_starts),
-        sealed("the_heal_of_a_disk_leaves_a_killed_node_down", a_kill_during_a_heal),
+        simulated("every_source_has_the_same_row_for_a_crash", every_source_has_the_same_row),
+        simulated("every_source_has_controls", every_source_has_controls),
+        simulated("a_documented_loss_is_no_crash_point", a_documented_loss),
+        simulated("a_cluster_that_never_starts_fails_a_suite", a_cluster_that_never_starts),
+        simulated("the_heal_of_a_disk_leaves_a_killed_node_down", a_kill_during_a_heal),
         real("a_hang_counts_although_it_does_not_repeat", a_rare_hang),
         real("a_cluster_gets_back_the_time_that_it_waited_for_a_core", a_busy_machine),
         real("a_run_that_is_killed_is_not_forgiven", a_killed_run),

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use test_runner::Requirement::{Fuse, Namespaces, OrdinaryUser, Python, SealedWorld};
+use test_runner::Requirement::{Fuse, Namespaces, OrdinaryUser, Python, Simulation};
 use test_runner::Test;
 
 use crate::binary::TestFolder;
@@ -20,7 +20,7 @@ pub(crate) fn tests() -> Vec<Test> {
         ("a_kernel_keeps_the_faults_that_it_can_make", KERNELS),
     ];
     let test = |(name, script)| {
-        let needs = &[OrdinaryUser, Namespaces, Fuse, SealedWorld, Python];
+        let needs = &[OrdinaryUser, Namespaces, Fuse, Simulation, Python];
         Test::ci(&format!("other_machines::{name}"), needs, move || run(script))
     };
     scripts.map(test).into()

@@ -1,19 +1,19 @@
-//! The `[[fault]]`s of a description in sealed worlds.
+//! The `[[fault]]`s of an adapter file in simulations.
 
-use test_runner::Requirement::{Etcd, Python, SealedWorld};
+use test_runner::Requirement::{Etcd, Python, Simulation};
 use test_runner::Test;
 
 use crate::binary::{Ended, TestFolder};
 use crate::doctor::edited_example;
 
 pub(crate) fn tests() -> Vec<Test> {
-    let python = &[SealedWorld, Python];
+    let python = &[Simulation, Python];
     vec![
         Test::ci("own_faults::commands_act_and_replay", python, commands_act_and_replay),
         Test::ci("own_faults::a_wrong_command_never_acts", python, a_wrong_command_never_acts),
         Test::ci(
             "own_faults::etcd_crashes_while_it_defragments",
-            &[SealedWorld, Etcd],
+            &[Simulation, Etcd],
             etcd_crashes_while_it_defragments,
         ),
     ]

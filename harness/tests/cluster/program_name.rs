@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
-use harness::cli::Table;
+use commands::list::Table;
 use test_runner::Test;
 
 use crate::first_steps::{CHECKOUT, Installed};
@@ -111,9 +111,9 @@ fn help_and_hints_have_the_installed_name() {
         assert!(calls.is_empty(), "breakwater {line}: {calls:?}");
     }
 
-    let description = "format = 2\nname = 'mine'\nworkloads = ['register']\n\
+    let adapter_file = "format = 2\nname = 'mine'\nworkloads = ['register']\n\
         [promises]\nregister = 'none-such'\n[node]\nstart = ['true']\n[client]\nrun = ['true']\n";
-    fs::write(user.dir.path().join("home/mine.toml"), description).expect("the folder is ours");
+    fs::write(user.dir.path().join("home/mine.toml"), adapter_file).expect("the folder is ours");
     for (variable, program) in [("", "breakwater"), ("BREAKWATER_COMMAND=./wrapper", "./wrapper")] {
         let refused = user.expect(254, &format!("{variable} breakwater --adapter mine.toml"));
         assert!(refused.stderr.contains(&format!("`{program} list models`")), "{}", refused.stderr);

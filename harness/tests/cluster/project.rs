@@ -127,7 +127,7 @@ impl Project {
         printed
     }
 
-    /// A short sealed run of `test.toml`, without a negative control. Later options replace earlier ones.
+    /// A short simulated run of `test.toml`, without a negative control. Later options replace earlier ones.
     #[track_caller]
     pub(crate) fn run(&self, code: i32, options: &str, texts: &[&str]) {
         self.expect(code, &format!("--adapter test.toml --world sealed --faults none --seed 1 --time-limit 4s --waive control {options}"), texts);

@@ -1,8 +1,8 @@
-//! Descriptions that name a protocol, with real servers.
+//! Adapter files that name a protocol, with real servers.
 
 use std::fs;
 
-use test_runner::Requirement::{Namespaces, Nats, Redis, SealedWorld};
+use test_runner::Requirement::{Namespaces, Nats, Redis, Simulation};
 use test_runner::Test;
 
 use crate::binary::{Ended, TestFolder};
@@ -21,7 +21,7 @@ pub(crate) fn tests() -> Vec<Test> {
         ),
         Test::ci(
             "a_nats_that_does_not_recover_is_asked_for_its_reason",
-            &[SealedWorld, Nats],
+            &[Simulation, Nats],
             nats_with_a_full_disk,
         ),
     ]

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use planted_bugs::benchmark::{BUGS, OBSERVE, WOULD_ACT};
-use test_runner::Requirement::SealedWorld;
+use test_runner::Requirement::Simulation;
 use test_runner::Test;
 
 use crate::binary::TestFolder;
@@ -18,7 +18,7 @@ pub(crate) fn tests() -> Vec<Test> {
     let tests = BUGS.iter().map(|bug| {
         let name = format!("published_bugs::{}_is_shown", bug.name.replace('-', "_"));
         let in_tier = if IN_CI.contains(&bug.name) { Test::ci } else { Test::full };
-        in_tier(&name, &[SealedWorld], || is_shown(bug.name))
+        in_tier(&name, &[Simulation], || is_shown(bug.name))
     });
     tests.collect()
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use test_runner::Requirement::{Namespaces, SealedWorld};
+use test_runner::Requirement::{Namespaces, Simulation};
 use test_runner::Test;
 
 use crate::binary::TestFolder;
@@ -13,11 +13,7 @@ use crate::nights::{json, text};
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::ci(
-            "red_nights::many_failures_keep_little",
-            &[SealedWorld],
-            many_failures_keep_little,
-        ),
+        Test::ci("red_nights::many_failures_keep_little", &[Simulation], many_failures_keep_little),
         Test::quick(
             "red_nights::a_full_disk_has_a_result",
             &[Namespaces],

@@ -3,30 +3,30 @@
 use std::fs;
 
 use nix::sys::signal::{Signal, kill};
-use test_runner::Requirement::{Python, SealedWorld};
+use test_runner::Requirement::{Python, Simulation};
 use test_runner::Test;
 
 use crate::binary::TestFolder;
 use crate::run_folder::RunFolder;
-use crate::sealed::run_scenario;
+use crate::simulated::run_scenario;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::ci("reruns::jobs_do_not_change_why", &[SealedWorld], || {
+        Test::ci("reruns::jobs_do_not_change_why", &[Simulation], || {
             jobs_do_not_change(LOSS, "why --futures 2", 0)
         }),
-        Test::ci("reruns::jobs_do_not_change_shrink", &[SealedWorld], || {
+        Test::ci("reruns::jobs_do_not_change_shrink", &[Simulation], || {
             jobs_do_not_change(LOSS, "shrink --runs 2", 0)
         }),
-        Test::ci("reruns::jobs_do_not_change_crash_points", &[SealedWorld], || {
+        Test::ci("reruns::jobs_do_not_change_crash_points", &[Simulation], || {
             jobs_do_not_change(UNSYNCED, "crash-points", 1)
         }),
         Test::ci(
             "reruns::an_adapter_that_moved_is_replaced",
-            &[SealedWorld, Python],
+            &[Simulation, Python],
             an_adapter_that_moved_is_replaced,
         ),
-        Test::ci("reruns::no_run_outlives_its_search", &[SealedWorld], no_run_outlives_its_search),
+        Test::ci("reruns::no_run_outlives_its_search", &[Simulation], no_run_outlives_its_search),
     ]
 }
 

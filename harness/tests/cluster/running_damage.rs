@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use test_runner::Requirement::{Fuse, Python, SealedWorld};
+use test_runner::Requirement::{Fuse, Python, Simulation};
 use test_runner::Test;
 
 use crate::binary::{Ended, TestFolder};
@@ -13,14 +13,14 @@ pub(crate) fn tests() -> Vec<Test> {
             an_unchecked_read_is_found("real")
         }),
         Test::quick(
-            "running_damage::sealed::an_unchecked_read_is_found",
-            &[Python, SealedWorld],
+            "running_damage::simulated::an_unchecked_read_is_found",
+            &[Python, Simulation],
             || an_unchecked_read_is_found("sealed"),
         ),
         Test::ci("running_damage::real::a_node_may_exit", &[Python, Fuse], || {
             a_node_may_exit("real")
         }),
-        Test::ci("running_damage::sealed::a_node_may_exit", &[Python, SealedWorld], || {
+        Test::ci("running_damage::simulated::a_node_may_exit", &[Python, Simulation], || {
             a_node_may_exit("sealed")
         }),
     ]
@@ -28,7 +28,7 @@ pub(crate) fn tests() -> Vec<Test> {
 
 /// Damages the first node, which leads and has this switch of `flawed.py`.
 fn run(dir: &TestFolder, world: &str, switch: &str) -> Ended {
-    let description = r#"
+    let adapter_file = r#"
         format = 2
         workloads = ["register"]
         node.start = ["python3", "-S", "{{ here }}/flawed.py", "{{ ip }}", "{{ port }}", "{{ data }}", "{{ 'SWITCH' if node == 'n1' else 'follows' }}"]
@@ -36,7 +36,7 @@ fn run(dir: &TestFolder, world: &str, switch: &str) -> Ended {
         exits.shutdown = 143
         cluster.failover = false
     "#;
-    fs::write(dir.path().join("mine.toml"), description.replace("SWITCH", switch))
+    fs::write(dir.path().join("mine.toml"), adapter_file.replace("SWITCH", switch))
         .expect("it is ours");
     fs::write(dir.path().join("flawed.py"), include_str!("flawed.py")).expect("it is ours");
     let options = format!(

@@ -3,13 +3,13 @@
 
 use std::path::Path;
 
-use test_runner::Requirement::{Python, SealedWorld};
+use test_runner::Requirement::{Python, Simulation};
 use test_runner::Test;
 
 use crate::exit_codes::folder_with;
 
 pub(crate) fn tests() -> Vec<Test> {
-    vec![Test::ci("secrets::no_export_has_a_secret", &[Python, SealedWorld], no_export_has_one)]
+    vec![Test::ci("secrets::no_export_has_a_secret", &[Python, Simulation], no_export_has_one)]
 }
 
 /// Each secret begins with `made-up-`. The script `harness` stands in for the program where `.ci/nightly`

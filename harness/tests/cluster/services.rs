@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use test_runner::Requirement::{Namespaces, SealedWorld};
+use test_runner::Requirement::{Namespaces, Simulation};
 use test_runner::Test;
 
 use crate::binary::TestFolder;
@@ -13,18 +13,18 @@ pub(crate) fn tests() -> Vec<Test> {
     vec![
         Test::quick(
             "services::start_in_order_and_know_each_other",
-            &[SealedWorld],
+            &[Simulation],
             start_in_order_and_know_each_other,
         )
         .real_time(),
         Test::ci(
             "services::faults_stay_within_a_service",
-            &[SealedWorld],
+            &[Simulation],
             faults_stay_within_a_service,
         ),
         Test::ci(
             "services::every_service_must_start_and_recover",
-            &[SealedWorld],
+            &[Simulation],
             every_service_must_start_and_recover,
         ),
         Test::ci("services::mistakes_are_named", &[Namespaces], mistakes_are_named),
@@ -32,7 +32,7 @@ pub(crate) fn tests() -> Vec<Test> {
     ]
 }
 
-const DESCRIPTION: &str = r#"
+const ADAPTER_FILE: &str = r#"
 format = 2
 workloads = ["unique-ids"]
 network.subnet = "10.9.0.0/24"
@@ -63,17 +63,17 @@ run = ["sh", "-c", "tee -a {{ options.folder }}/requests | sh {{ here }}/client.
 
 const SHORT: &str = "--adapter adapter.toml --workload unique-ids --keys 1 --concurrency 2 --rate 20 --seed 1 --waive control";
 
-fn described(change: impl Fn(&str) -> String) -> TestFolder {
+fn adapted(change: impl Fn(&str) -> String) -> TestFolder {
     let dir = TestFolder::new();
     let client = CLIENT.replace("read -r _ </only-in-the-image || exit 1", "");
-    for (name, text) in [("adapter.toml", change(DESCRIPTION)), ("client.sh", client)] {
+    for (name, text) in [("adapter.toml", change(ADAPTER_FILE)), ("client.sh", client)] {
         fs::write(dir.path().join(name), text).expect("the folder is ours");
     }
     dir
 }
 
 fn start_in_order_and_know_each_other() {
-    let dir = described(str::to_owned);
+    let dir = adapted(str::to_owned);
     for world in ["real", "sealed"] {
         let ended =
             expect(&dir, 0, &format!("{SHORT} --faults none --time-limit 1s --world {world}"), &[]);
@@ -95,7 +95,7 @@ fn start_in_order_and_know_each_other() {
 }
 
 fn faults_stay_within_a_service() {
-    let dir = described(str::to_owned);
+    let dir = adapted(str::to_owned);
     let line = format!(
         "{SHORT} --world sealed --faults kill,pause,partition,restart,delay --interval 2s --time-limit 60s"
     );
@@ -112,12 +112,12 @@ fn faults_stay_within_a_service() {
         arguments.extend(["--step", step]);
         dir.expect_run(code, &arguments)
     };
-    for (step, description) in [
+    for (step, adapter_file) in [
         ("kill leader, in db", "kill the leader: n2 (in db)"),
         ("pause all", "pause all nodes: n1, n2, n3"),
     ] {
         with_step(&format!("1s for 1s: {step}"), 0);
-        assert_eq!(latest(&dir).faults()[0]["description"], description);
+        assert_eq!(latest(&dir).faults()[0]["description"], adapter_file);
     }
     with_step("1s for 1s: kill one, in proxy", 2);
     assert!(with_step("1s for 1s: kill one, in bd", 254).stderr.contains("names no service"));
@@ -131,19 +131,19 @@ fn every_service_must_start_and_recover() {
         let check = r#"ready = ["test", "!", "-e", "{{ options.folder }}/healed"]"#;
         text.replace("nodes = 3", &format!("nodes = 3\n{check}"))
     };
-    let ended = expect(&described(only_once), 3, &line, &[]);
+    let ended = expect(&adapted(only_once), 3, &line, &[]);
     assert!(
         ended.stdout.contains("n1 does not serve (service.db.ready ended with status 1)"),
         "{}",
         ended.stdout
     );
     let ended =
-        expect(&described(|text| text.replace(r#"["touch","#, r#"["false","#)), 3, &line, &[]);
+        expect(&adapted(|text| text.replace(r#"["touch","#, r#"["false","#)), 3, &line, &[]);
     assert!(ended.stdout.contains("cluster.after-heal ended with status 1"), "{}", ended.stdout);
-    let ended = expect(&described(|text| text.replace("sleep 0.3;", "exit 7;")), 255, &line, &[]);
+    let ended = expect(&adapted(|text| text.replace("sleep 0.3;", "exit 7;")), 255, &line, &[]);
     assert!(ended.stderr.contains("n4 ended at start with status 7"), "{}", ended.stderr);
     let ended = expect(
-        &described(|text| text.replace("exec sleep 1000\"]\nafter", "sleep 2\"]\nafter")),
+        &adapted(|text| text.replace("exec sleep 1000\"]\nafter", "sleep 2\"]\nafter")),
         1,
         &line.replace("--ending restart", ""),
         &[],
@@ -162,17 +162,16 @@ fn mistakes_are_named() {
         (r#"services = ["proxy"]"#, "", "`services` of [client] is missing"),
     ];
     for (right, wrong, message) in mistakes {
-        let ended = expect(&described(|text| text.replace(right, wrong)), 254, SHORT, &[]);
+        let ended = expect(&adapted(|text| text.replace(right, wrong)), 254, SHORT, &[]);
         assert!(ended.stderr.contains(message), "{}", ended.stderr);
     }
-    let ended =
-        expect(&described(str::to_owned), 254, &format!("{SHORT} --read-only-nodes 1"), &[]);
+    let ended = expect(&adapted(str::to_owned), 254, &format!("{SHORT} --read-only-nodes 1"), &[]);
     assert!(ended.stderr.contains("leaves no node for writes"), "{}", ended.stderr);
 }
 
 /// The client answers by itself, which each of several clusters in a row must show.
 fn doctor_makes_its_controls() {
-    let dir = described(|text| text.replace("sleep 0.3", "sleep 0.7"));
+    let dir = adapted(|text| text.replace("sleep 0.3", "sleep 0.7"));
     let ended = expect(&dir, 1, "doctor --adapter adapter.toml", &[]);
     for expected in ["n5 serves again after SIGKILL", "while all nodes were killed"] {
         assert!(ended.stdout.contains(expected), "{}", ended.stdout);

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use nix::sys::signal::{Signal, kill};
 use serde_json::Value;
-use test_runner::Requirement::SealedWorld;
+use test_runner::Requirement::Simulation;
 use test_runner::Test;
 
 use crate::binary::{Ended, TestFolder};
@@ -17,13 +17,13 @@ pub(crate) fn tests() -> Vec<Test> {
     vec![
         Test::ci(
             "shards::a_night_passes_only_with_every_shard",
-            &[SealedWorld],
+            &[Simulation],
             a_night_passes_only_with_every_shard,
         ),
-        Test::ci("shards::a_stopped_shard_continues", &[SealedWorld], a_stopped_shard_continues),
+        Test::ci("shards::a_stopped_shard_continues", &[Simulation], a_stopped_shard_continues),
         Test::ci(
             "shards::searches_share_findings_and_knowledge",
-            &[SealedWorld],
+            &[Simulation],
             searches_share_findings_and_knowledge,
         ),
     ]

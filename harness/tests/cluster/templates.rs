@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use serde_json::json;
-use test_runner::Requirement::{Busybox, OrdinaryUser, SealedWorld};
+use test_runner::Requirement::{Busybox, OrdinaryUser, Simulation};
 use test_runner::Test;
 
 use crate::images::{programs, texts};
@@ -11,14 +11,14 @@ use crate::project::{IS_SET_UP, Project, WEB, assertion, load, service};
 
 pub(crate) fn tests() -> Vec<Test> {
     let test = |name: &str, run: fn()| {
-        Test::ci(&format!("templates::{name}"), &[OrdinaryUser, SealedWorld, Busybox], run)
+        Test::ci(&format!("templates::{name}"), &[OrdinaryUser, Simulation, Busybox], run)
     };
     vec![
         test("a_run_needs_its_final_check", a_run_needs_its_final_check),
         test("a_run_needs_an_accepted_connection", a_run_needs_an_accepted_connection).real_time(),
         test("a_search_needs_a_load_that_arrives", a_search_needs_a_load_that_arrives),
         test("no_command_is_left_out_silently", no_command_is_left_out_silently),
-        test("figures_count_only_commands", figures_count_only_commands),
+        test("metrics_count_only_commands", metrics_count_only_commands),
         test("doctor_runs_each_command", doctor_runs_each_command),
         test("no_assertion_vanishes", no_assertion_vanishes).real_time(),
         test("a_command_can_stop_the_faults", a_command_can_stop_the_faults).real_time(),
@@ -79,7 +79,7 @@ fn no_command_is_left_out_silently() {
     project.run(2, "", &["t/finally_late appeared after its container had started"]);
 }
 
-fn figures_count_only_commands() {
+fn metrics_count_only_commands() {
     let project = with_server();
     project.write_script("t/singleton_driver_get", GET);
     project.run(0, "", &["1 (1 ok, 0 fail, 0 info)"]);
@@ -206,11 +206,11 @@ fn no_assertion_vanishes() {
         {script} >$ANTITHESIS_OUTPUT_DIR/sdk.jsonl; echo >$ANTITHESIS_OUTPUT_DIR/sdk.jsonl"
     );
     project.write_script("t/singleton_driver_check", &script);
-    let [real, sealed, other] = ["--world real", "", "--seed 2"].map(|options| {
+    let [real, simulated, other] = ["--world real", "", "--seed 2"].map(|options| {
         project.run(1, options, &["4 of 4 evaluated assertions did not hold"]);
         project.text("commands/1.stdout")
     });
-    assert!(real == sealed && sealed != other, "{real} {sealed} {other}");
+    assert!(real == simulated && simulated != other, "{real} {simulated} {other}");
     assert_eq!(std::collections::BTreeSet::from_iter(real.lines()).len(), 3);
 }
 

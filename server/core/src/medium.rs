@@ -31,7 +31,7 @@ pub(crate) struct UncachedFile {
 }
 
 impl UncachedFile {
-    pub fn open(path: &Path) -> io::Result<UncachedFile> {
+    pub(crate) fn open(path: &Path) -> io::Result<UncachedFile> {
         match File::options().read(true).custom_flags(DIRECT).open(path) {
             Err(error) if error.kind() == ErrorKind::InvalidInput => {
                 Ok(UncachedFile { file: File::open(path)?, is_direct: false })
@@ -40,12 +40,12 @@ impl UncachedFile {
         }
     }
 
-    pub fn size(&self) -> io::Result<u64> {
+    pub(crate) fn size(&self) -> io::Result<u64> {
         Ok(self.file.metadata()?.len())
     }
 
     /// Like [`FileExt::read_at`].
-    pub fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+    pub(crate) fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
         if !self.is_direct {
             return self.file.read_at(buffer, offset);
         }

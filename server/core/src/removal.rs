@@ -98,7 +98,7 @@ impl Aside {
 
     /// Creates the place durably, as the record of a loss that left no files.
     #[cfg(feature = "rocksdb")]
-    pub fn create(&self) -> io::Result<()> {
+    pub(crate) fn create(&self) -> io::Result<()> {
         create_directory(&self.0)
     }
 

@@ -45,7 +45,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use server_core::bootstrap::{FoundersRecord, Keep};
 use server_core::removal;
-use server_core::shard::{ShardMap, ShardMapError};
+use server_core::shard::ShardMap;
 use server_core::types::NodeId;
 
 pub use server_core::data_dir_error::{CheckedFileError, DATA_FORMAT, DataDirError};

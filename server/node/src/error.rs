@@ -3,11 +3,11 @@
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 
-use tokio::task::JoinError;
 use server_core::log_store::LogStoreError;
 use server_core::replica::ReplicaError;
 use server_core::shard::NoGroups;
 use server_core::state_machine::StateStoreError;
+use tokio::task::JoinError;
 
 use crate::config::ConfigError;
 use crate::data_dir::DataDirError;

@@ -6,9 +6,8 @@ use proto::kv::pipelined_request::Request;
 use proto::kv::{PipelinedRequest, PutRequest, RequestContext, ScanRequest};
 use protobuf::Message as _;
 use raft::eraftpb;
-use server_core::hostile_bytes::throw;
 use server_core::command::{Command, LogCommand, Put};
-use server_core::membership::Configuration;
+use server_core::hostile_bytes::throw;
 use server_core::shard::ShardMap;
 use server_core::types::NodeId;
 

@@ -17,7 +17,6 @@ use std::time::Duration;
 
 use proto::client::{Pipeline, PipelineCut, PipelineSink};
 use proto::kv::pipelined_request::Request;
-use tonic::metadata::MetadataMap;
 use server_core::log_store::LogStore;
 use server_core::replica::{CommittedEntry, Effects, Input, Replica};
 use server_core::snapshot::SnapshotStaging;
@@ -26,6 +25,7 @@ use server_core::state_machine::{
     StateStoreError,
 };
 use server_core::types::{GroupId, NodeId};
+use tonic::metadata::MetadataMap;
 
 use crate::driver::PeerSender;
 

@@ -21,13 +21,13 @@ pub(crate) struct LeaderFinder {
 }
 
 impl LeaderFinder {
-    pub fn new(id: NodeId, node: NodeHandle, shards: ShardMapCache) -> LeaderFinder {
+    pub(crate) fn new(id: NodeId, node: NodeHandle, shards: ShardMapCache) -> LeaderFinder {
         LeaderFinder { id, node, shards, hints: Arc::default() }
     }
 
     /// The replica of a group on this node. None also if the replica waits to be added to the group,
     /// because such a replica does not know the leader.
-    pub fn replica(&self, group: GroupId) -> Option<Leadership> {
+    pub(crate) fn replica(&self, group: GroupId) -> Option<Leadership> {
         let replica = self.node.leadership(group)?;
         let is_member =
             replica.leader.is_some() || self.shards.get().members(group).contains(&self.id);
@@ -35,7 +35,7 @@ impl LeaderFinder {
     }
 
     /// The other node to ask about a group: the last known leader, or a member.
-    pub fn member(&self, group: GroupId) -> Option<NodeId> {
+    pub(crate) fn member(&self, group: GroupId) -> Option<NodeId> {
         self.hints.guess(group, &self.others(group))
     }
 

@@ -13,10 +13,10 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
 
+use server_core::types::NodeId;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tonic::service::Routes;
-use server_core::types::NodeId;
 
 use crate::api::{AdminService, Api, Gateway, GatewayConfig, GrpcMiddleware, KvService, Readiness};
 use crate::config::{Limits, ServerConfig};
@@ -164,7 +164,7 @@ pub(crate) struct Ports {
 
 impl Ports {
     /// Starts to accept connections. They wait until [`Ports::serve`] is called.
-    pub fn open(
+    pub(crate) fn open(
         listeners: Listeners,
         config: &ServerConfig,
         access: &Access,
@@ -210,7 +210,7 @@ impl Ports {
     }
 
     /// Serves all ports until `served.stops` says so. Returns one task for each port.
-    pub fn serve(
+    pub(crate) fn serve(
         self,
         config: &ServerConfig,
         access: &Access,

@@ -4,9 +4,9 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
 
+use server_core::bootstrap::{Founders, Standing};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use server_core::bootstrap::{Founders, Standing};
 
 use crate::api::{Api, ApiConfig, Readiness};
 use crate::config::{Mode, ServerConfig};

@@ -5,7 +5,7 @@
 //! a bug's line are repeated with that bug. The method is that of Magma (Hazimeh et al., 2020).
 //!
 //! With one of these bugs on, a node writes the same lines and makes the same system calls until
-//! that bug acts. So a sealed run follows the course that it had with `observe`, if both names are
+//! that bug acts. So a simulated run follows the course that it had with `observe`, if both names are
 //! [`padded`].
 
 use crate::Bug;
@@ -20,7 +20,7 @@ pub const WOULD_ACT: &str = "planted bug would act: ";
 const PADDED_LENGTH: usize = 32;
 
 /// The name with dots behind it. Arguments of different lengths move the memory of a node, and with it
-/// the course of a sealed run.
+/// the course of a simulated run.
 pub fn padded(name: &str) -> String {
     format!("{name:.<PADDED_LENGTH$}")
 }

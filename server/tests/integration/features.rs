@@ -9,8 +9,8 @@ fn source(repository: &Path, module: &str) -> PathBuf {
     let roots = [
         ("integration/", "server/tests/integration/"),
         ("small_disks/", "server/tests/small_disks/"),
-        ("simulation", "harness/simulation/tests/simulation"),
-        ("model_check", "harness/simulation/tests/model_check"),
+        ("simulation", "server/replica-test/tests/simulation"),
+        ("model_check", "server/replica-test/tests/model_check"),
         ("cluster/", "harness/tests/cluster/"),
         ("client/", "proto/src/client/"),
     ];

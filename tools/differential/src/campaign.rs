@@ -74,7 +74,7 @@ impl Campaign {
         }
     }
 
-    /// Compares all histories up to a small size. Returns the counts with a description; none if
+    /// Compares all histories up to a small size. Returns the counts with an adapter file; none if
     /// the campaign has no such set.
     pub fn exhaustive(&self) -> Option<(Tally, String)> {
         let mut tally = Tally::default();
@@ -100,7 +100,7 @@ impl Campaign {
         }
     }
 
-    /// Visits all histories up to a small size. Returns a description; none if the campaign has no
+    /// Visits all histories up to a small size. Returns an adapter file; none if the campaign has no
     /// such set.
     pub fn each_small(&self, visit: &mut dyn FnMut(&[Operation])) -> Option<String> {
         match self.0 {

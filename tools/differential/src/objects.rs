@@ -109,13 +109,13 @@ impl Subject {
         Object::new(self.model, initial.as_ref()).expect("the verifier knows all subjects")
     }
 
-    /// Compares all small histories. Returns a description of them.
+    /// Compares all small histories. Returns an adapter file of them.
     pub(super) fn all(&self, asked: Asked, tally: &mut Tally) -> String {
         let start = self.start();
         self.each_small(asked, &mut |operations| self.compare(asked, &start, operations, tally))
     }
 
-    /// Visits all small histories. Returns a description of them.
+    /// Visits all small histories. Returns an adapter file of them.
     pub(super) fn each_small(&self, asked: Asked, visit: &mut dyn FnMut(&[Operation])) -> String {
         let sessions = asked == Asked::Sequential;
         let sizes = if sessions { self.sequential } else { self.exhaustive };

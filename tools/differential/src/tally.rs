@@ -23,7 +23,7 @@ pub struct Tally {
     pub unproved: u64,
     /// Cases in which a checker or the verifier is wrong.
     pub disagreements: u64,
-    /// Descriptions of the first disagreements.
+    /// Adapter files of the first disagreements.
     pub told: Vec<String>,
 }
 

@@ -19,7 +19,7 @@ pub(super) type Named = (&'static str, Tester);
 pub(super) const TESTERS: [Named; 2] =
     [("linearizable", is_linearizable), ("sequential", is_sequential)];
 
-/// Compares all small histories of a campaign. Also returns a description of their size.
+/// Compares all small histories of a campaign. Also returns an adapter file of their size.
 pub(super) fn compare_small(
     campaign: &Campaign,
     property: &str,

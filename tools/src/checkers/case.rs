@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use check::budget::CheckBudget;
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeVal;
 use platform::memory;
@@ -10,7 +11,6 @@ use synthetic::{SyntheticOptions, generate, synthetic};
 use thiserror::Error;
 use workloads::checker::{CheckOptions, Verdict, checker};
 use workloads::history::Operation;
-use check::budget::CheckBudget;
 
 use super::grid::Case;
 

@@ -23,7 +23,7 @@ const POLL: Duration = Duration::from_millis(5);
 
 /// The checkers could not be measured.
 #[derive(Debug, Error)]
-pub enum CheckerBenchError {
+pub(crate) enum CheckerBenchError {
     /// The case on the command line is invalid.
     #[error("cannot read the case")]
     Case(#[source] serde_json::Error),
@@ -41,7 +41,7 @@ pub enum CheckerBenchError {
 /// The error of a case.
 #[derive(Debug, Error)]
 #[error(transparent)]
-pub struct CaseFailure(#[from] CaseError);
+pub(crate) struct CaseFailure(#[from] CaseError);
 
 /// All results.
 #[derive(Serialize)]

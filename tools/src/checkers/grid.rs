@@ -134,6 +134,8 @@ mod tests {
             case_time_limit: Duration::from_secs(1),
             case_memory_limit: 1 << 30,
             case: None,
+            seed: 1,
+            json: false,
         }
     }
 

@@ -20,5 +20,5 @@ mod options;
 mod porcupine;
 mod table;
 
-pub(crate) use command::{CheckerBenchError, measure};
-pub use options::CheckerBenchArgs;
+pub(crate) use command::measure;
+pub(crate) use options::CheckerBenchArgs;

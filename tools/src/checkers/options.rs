@@ -7,7 +7,7 @@ use runner::usage::{BadUsage, bytes, duration, unknown};
 
 /// What `bench-checkers` measures.
 #[derive(Debug, Clone, Args)]
-pub struct CheckerBenchArgs {
+pub(crate) struct CheckerBenchArgs {
     /// Only checkers of these models, separated by commas
     #[arg(long, value_delimiter = ',', value_name = "MODELS")]
     pub models: Vec<String>,
@@ -44,7 +44,7 @@ pub struct CheckerBenchArgs {
 
 impl CheckerBenchArgs {
     /// Refuses invalid options.
-    pub fn check(&self) -> Result<(), BadUsage> {
+    pub(crate) fn check(&self) -> Result<(), BadUsage> {
         let is_unknown = |name: &&String| synthetic::synthetic(name).is_none();
         if let Some(unknown_name) = self.models.iter().find(is_unknown) {
             let names = synthetic::SYNTHETIC.iter().map(|synthetic| synthetic.model);

@@ -6,17 +6,17 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, ensure};
-use nemesis::FaultClass;
-use platform::output;
-use report::exit_code::Tally;
-use serde::Deserialize;
 use campaign::evaluation::finding_file;
 use campaign::executor::pool::cores;
 use campaign::grouping::Finding;
 use campaign::search::archive::StoredSearch;
 use campaign::search::steering::HARSH_DISKS;
+use nemesis::FaultClass;
+use platform::output;
+use report::exit_code::Tally;
 use runner::failure::{Evidence, FaultsAndSettings, Signature};
 use runner::usage::{BadUsage, unknown};
+use serde::Deserialize;
 
 use super::BenchmarkSpec;
 use super::searches::{self, Wanted};

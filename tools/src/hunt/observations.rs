@@ -8,12 +8,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context;
-use planted_bugs::benchmark::{OBSERVE, WOULD_ACT, unpadded};
-use serde::{Deserialize, Serialize};
 use campaign::executor::jobs::EndedJob;
 use campaign::outcome::GeneratedCase;
 use campaign::search::plan::Technique;
 use campaign::search::strategy::Started;
+use planted_bugs::benchmark::{OBSERVE, WOULD_ACT, unpadded};
+use serde::{Deserialize, Serialize};
 
 const FILE: &str = "observed-bugs.jsonl";
 

@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::Context;
-use parking_lot::Mutex;
-use platform::output;
 use campaign::executor::folder::CampaignFolders;
 use campaign::search::GROUP;
 use campaign::search::archive::{StoredSearch, searches};
+use parking_lot::Mutex;
+use platform::output;
 
 use super::BenchmarkSpec;
 

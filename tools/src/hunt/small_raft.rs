@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, ensure};
-use platform::output;
-use report::exit_code::Tally;
-use serde::Deserialize;
 use campaign::executor::pool::cores;
 use campaign::search::archive::StoredSearch;
+use platform::output;
+use report::exit_code::Tally;
 use runner::usage::{BadUsage, unknown};
+use serde::Deserialize;
 
 use super::searches::{self, Wanted};
 use super::techniques::{self, Attempt};

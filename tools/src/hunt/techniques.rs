@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use clap::ValueEnum;
 use campaign::search::plan::Technique;
+use clap::ValueEnum;
 
 use super::Observation;
 

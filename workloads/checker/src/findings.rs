@@ -83,7 +83,7 @@ pub(super) fn unanswered(operations: &[Operation]) -> String {
 }
 
 /// The anomalies found in `operations`.
-pub struct Findings<'a> {
+pub(crate) struct Findings<'a> {
     operations: &'a [Operation],
     counts: BTreeMap<&'static str, u64>,
     shown: Vec<Anomaly>,

@@ -8,7 +8,7 @@ use flate2::bufread::MultiGzDecoder;
 use super::source::{EVENT_BYTES_MAX, ReadError};
 
 /// A source of text.
-pub type Source<'a> = Box<dyn BufRead + 'a>;
+pub(crate) type Source<'a> = Box<dyn BufRead + 'a>;
 
 /// Decompresses gzip, and decodes UTF-16 that has a byte-order mark. Refuses binary data.
 pub(super) fn unpack(mut source: Source<'_>) -> Result<Source<'_>, ReadError> {

@@ -184,9 +184,9 @@ impl Workload {
         crate::registry::WORKLOADS.iter().any(|built_in| built_in.name == self.name)
     }
 
-    /// A workload whose operations a description of a system defines, or whose run was recorded.
-    /// Only the description can make its generator; the field [`Workload::generator`] panics.
-    pub fn described(
+    /// A workload whose operations an adapter file defines, or whose run was recorded.
+    /// Only the adapter file can make its generator; the field [`Workload::generator`] panics.
+    pub fn of_adapter_file(
         name: &'static str,
         about: &'static str,
         required: &'static [&'static str],

@@ -15,7 +15,7 @@ pub(crate) struct EntrySignatures {
 impl EntrySignatures {
     /// Sorts the signatures of `group` into `failures` and `consequences`, together with their
     /// milder forms. The primary failure must come first in `group`.
-    pub fn add(&mut self, group: &[Signature]) {
+    pub(crate) fn add(&mut self, group: &[Signature]) {
         let Some(lead) = group.first() else { return };
         for signature in group {
             // A workload without a more exact anomaly also fails when it runs alone.

@@ -11,7 +11,7 @@ use toml_edit::{DocumentMut, Item};
 use workloads::history::decode_text;
 
 use super::{Accepted, Entry};
-use crate::acceptance::released;
+use crate::stored::symptoms;
 
 /// The name of the file of accepted findings if `--accepted` is not given.
 const DEFAULT_FILE: &str = "accepted-findings.toml";
@@ -46,8 +46,8 @@ impl AcceptedFile {
 
     /// Falls back to the file in the folder of the adapter file `description`, if `--accepted` is
     /// not given and the working directory has no file of accepted findings.
-    pub fn or_beside(&self, description: Option<&Path>) -> AcceptedFile {
-        let beside = description.map(|path| path.with_file_name(DEFAULT_FILE));
+    pub fn or_beside(&self, adapter_file: Option<&Path>) -> AcceptedFile {
+        let beside = adapter_file.map(|path| path.with_file_name(DEFAULT_FILE));
         AcceptedFile {
             path: self
                 .path
@@ -168,7 +168,7 @@ impl AcceptedFile {
                          it; keep only one of them",
                     ));
                 }
-                let finding = released::upgraded(finding, &scenario);
+                let finding = symptoms::upgraded(finding, &scenario);
                 entry = Entry {
                     released: entry.released,
                     leave_out: entry.leave_out,

@@ -14,7 +14,6 @@
 mod entry_signatures;
 mod file;
 mod leave_out;
-pub mod released;
 mod report;
 mod stored;
 
@@ -83,7 +82,7 @@ pub struct Entry {
 
 /// The title and the link by which reports refer to an [`Entry`].
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Label {
+pub struct Label {
     pub title: String,
     pub issue: String,
 }
@@ -393,14 +392,14 @@ impl Accepted {
     }
 
     /// Adds the `[[documented]]` entries of the adapter file `description`.
-    pub fn and_documented(mut self, description: &Adapter) -> Result<Accepted, BadUsage> {
-        self.entries.extend(documented(description)?);
+    pub fn and_documented(mut self, adapter_file: &Adapter) -> Result<Accepted, BadUsage> {
+        self.entries.extend(documented(adapter_file)?);
         Ok(self)
     }
 }
 
 /// Parses and validates the `[[documented]]` tables of the adapter file `description`.
-pub fn documented(description: &Adapter) -> Result<Vec<Entry>, BadUsage> {
+pub fn documented(adapter_file: &Adapter) -> Result<Vec<Entry>, BadUsage> {
     let read = |table: &toml::Table| {
         let entry: Entry =
             table.clone().try_into().map_err(|error: toml::de::Error| error.to_string())?;
@@ -411,26 +410,26 @@ pub fn documented(description: &Adapter) -> Result<Vec<Entry>, BadUsage> {
         }
         let is_declared = |setting: &&String| {
             setting.starts_with("--")
-                || systems::Settings::parse(setting, description.settings()).is_ok()
+                || systems::Settings::parse(setting, adapter_file.settings()).is_ok()
         };
         if let Some(setting) = entry.settings.iter().find(|setting| !is_declared(setting)) {
             return Err(format!("the adapter file has no setting {setting}"));
         }
         let entry = Entry {
-            system: description.name().to_owned(),
+            system: adapter_file.name().to_owned(),
             title: format!("Documented: {}", entry.title),
             is_documented: true,
             ..entry
         };
         entry.check().map(|()| entry)
     };
-    let numbered = (1..).zip(description.documented());
+    let numbered = (1..).zip(adapter_file.documented());
     numbered
         .map(|(number, table)| {
             read(table).map_err(|reason| {
                 BadUsage(format!(
                     "{}: [[documented]] {number}: {}",
-                    description.name(),
+                    adapter_file.name(),
                     reason.trim_end()
                 ))
             })
@@ -584,7 +583,7 @@ mod tests {
 
     #[test]
     fn a_disk_fault_excuses_only_a_nats_server_that_says_it_has_stopped() {
-        let nats = systems::description("nats").unwrap();
+        let nats = systems::adapter_file("nats").unwrap();
         let accepted = Accepted::default().and_documented(&nats).unwrap();
         let left = |fault: &str, answers: &[&str]| {
             let failure = |answer: &&str| {
@@ -605,12 +604,12 @@ mod tests {
 
     #[test]
     fn documented_behaviour_holds_only_without_the_stronger_setting() {
-        for description in
-            systems::SYSTEMS.iter().filter_map(|system| systems::description(system.name))
+        for adapter_file in
+            systems::SYSTEMS.iter().filter_map(|system| systems::adapter_file(system.name))
         {
-            documented(&description).unwrap();
+            documented(&adapter_file).unwrap();
         }
-        let entry = documented(&systems::description("nats").unwrap()).unwrap().remove(0);
+        let entry = documented(&systems::adapter_file("nats").unwrap()).unwrap().remove(0);
         let mismatch =
             |value: &str| entry.mismatch("nats", &[("sync".to_owned(), value.to_owned())].into());
         assert_eq!(mismatch("default"), None);

@@ -24,14 +24,14 @@ pub(crate) struct EntryReport {
 
 impl EntryReport {
     /// `mismatch` is the reason why the entry cannot apply to any run of the campaign, if there is one.
-    pub fn new(entry: &Entry, mismatch: Option<String>) -> EntryReport {
+    pub(crate) fn new(entry: &Entry, mismatch: Option<String>) -> EntryReport {
         let remark = mismatch
             .map(|reason| format!("the entry does not apply: {reason}"))
             .or_else(|| entry.too_wide_warning());
         EntryReport { remarks: Vec::from_iter(remark), ..EntryReport::empty(entry.label()) }
     }
 
-    pub fn empty(label: Label) -> EntryReport {
+    pub(crate) fn empty(label: Label) -> EntryReport {
         EntryReport { label, runs: 0, scenario: None, remarks: Vec::new(), earlier_runs: 0 }
     }
 
@@ -53,7 +53,7 @@ impl EntryReport {
     }
 
     /// For example `occurred in 3 runs; its scenario still fails`.
-    pub fn describe(&self, occurrences: u64) -> String {
+    pub(crate) fn describe(&self, occurrences: u64) -> String {
         let mut parts = vec![match occurrences {
             0 => "not seen".to_owned(),
             runs => format!("occurred in {}", words::counted(runs, "run")),

@@ -20,21 +20,21 @@ pub(super) const MAY_SERVE_LESS: &str =
 
 /// The comparison of two groups of runs.
 #[derive(Debug, Clone, Serialize)]
-pub(crate) struct Comparison {
+pub struct Comparison {
     /// Version of this format.
     pub format: u32,
     /// The baseline.
     pub a: RunGroup,
     /// The group that is compared with the baseline.
     pub b: RunGroup,
-    /// Descriptions of the options that differ between the groups.
+    /// Adapter files of the options that differ between the groups.
     pub(crate) unlike: Vec<String>,
-    /// The cases that were not compared, because only one side has figures for them.
+    /// The cases that were not compared, because only one side has metrics for them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub uncompared: Vec<String>,
     /// Every metric.
     pub rows: Vec<Row>,
-    /// Description of the statistical method.
+    /// Adapter file of the statistical method.
     pub method: &'static str,
 }
 
@@ -90,7 +90,7 @@ impl Comparison {
 
 /// One of the two groups.
 #[derive(Debug, Clone, Default, Serialize)]
-pub(crate) struct RunGroup {
+pub struct RunGroup {
     /// The given name.
     pub name: String,
     /// Names of the runs.
@@ -99,7 +99,7 @@ pub(crate) struct RunGroup {
     pub verdicts: BTreeMap<String, usize>,
     /// Number of operations.
     pub operations: u64,
-    /// Sentences about what limits the figures of the runs.
+    /// Sentences about what limits the metrics of the runs.
     pub notes: BTreeSet<String>,
 }
 
@@ -170,7 +170,7 @@ impl Row {
 /// The unit of the numbers of a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Unit {
+pub enum Unit {
     Nanoseconds,
     /// Operations per second.
     PerSecond,
@@ -203,7 +203,7 @@ pub(super) fn withhold_praise_if_less_served(rows: &mut [Row]) {
 /// Interpretation of a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Difference {
+pub enum Difference {
     /// B is better, and chance does not explain it.
     Better,
     /// B is worse, and chance does not explain it.

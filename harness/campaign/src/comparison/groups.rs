@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use report::exit_code;
-use report::figures::{Figures, Measurement, Operations, Outcome, Phase, Scope};
+use report::metrics::{Measurement, Metrics, Operations, Outcome, Phase, Scope};
 use report::recorded_run::{self, ReadRunError, RecordedRun};
 use report::terminal::verdict_word;
 use runner::host::PROCESSOR;
 use runner::run::records::find_runs::find_runs;
 use workloads::checker::Verdict;
 
-use super::case_figures::CaseFigures;
+use super::case_metrics::CaseMetrics;
 use super::difference::{self, Comparison, Difference, MAY_SERVE_LESS, Row, RunGroup};
 use super::inputs::Inputs;
 use super::nights::rows_of_case;
@@ -27,7 +27,7 @@ pub struct Group {
 
 /// A group that cannot be compared.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum GroupError {
+pub enum GroupError {
     #[error(
         "no run found in {0}\n\
          hint: give the folder of a run (results/latest), or one that holds runs \
@@ -48,8 +48,8 @@ struct MeasuredRun {
     verdict: Option<Verdict>,
     /// Number of operations that were sent.
     operations: u64,
-    figures: Figures,
-    samples: CaseFigures,
+    metrics: Metrics,
+    samples: CaseMetrics,
 }
 
 impl MeasuredRun {
@@ -70,8 +70,8 @@ impl MeasuredRun {
             started: run.info.started.clone(),
             verdict,
             operations: sent.count() as u64,
-            samples: CaseFigures::of_run(folder, run, &measurement),
-            figures: measurement.figures,
+            samples: CaseMetrics::of_run(folder, run, &measurement),
+            metrics: measurement.metrics,
         }
     }
 }
@@ -96,13 +96,13 @@ impl Group {
             *summary.verdicts.entry(verdict).or_default() += 1;
             summary.runs.push(run.name.clone());
             summary.operations += run.operations;
-            summary.notes.extend(run.figures.notes.iter().cloned());
+            summary.notes.extend(run.metrics.notes.iter().cloned());
         }
         summary
     }
 
-    fn samples(&self) -> CaseFigures {
-        let mut all = CaseFigures::default();
+    fn samples(&self) -> CaseMetrics {
+        let mut all = CaseMetrics::default();
         self.runs.iter().for_each(|run| all.add(&run.samples));
         all
     }
@@ -122,7 +122,7 @@ impl Group {
     /// The availability over all runs together, as one sample. None if no such operation was scheduled.
     fn availability(&self, operations: &Operations) -> Option<Series> {
         let scope = Scope::new(Phase::All, operations.clone());
-        let rows = self.runs.iter().filter_map(|run| run.figures.row(&scope));
+        let rows = self.runs.iter().filter_map(|run| run.metrics.row(&scope));
         let (served, due) = rows.fold((0, 0), |sum, row| (sum.0 + row.served, sum.1 + row.due));
         Some(Series::new(Kind::Unserved, vec![MILLION - (served * MILLION).checked_div(due)?]))
     }

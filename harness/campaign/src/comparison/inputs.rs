@@ -81,7 +81,7 @@ impl std::fmt::Display for InputChange {
 }
 
 impl Inputs {
-    pub fn add(&mut self, run: &BTreeMap<String, String>) {
+    pub(crate) fn add(&mut self, run: &BTreeMap<String, String>) {
         let of_earlier_runs = BTreeSet::from_iter((!self.0.is_empty()).then(|| NONE.to_owned()));
         for name in run.keys() {
             self.0.entry(name.clone()).or_insert_with(|| of_earlier_runs.clone());
@@ -92,7 +92,7 @@ impl Inputs {
     }
 
     /// Such as `250`, `250 and 500`, or `none`.
-    pub fn text(&self, name: &str) -> String {
+    pub(crate) fn text(&self, name: &str) -> String {
         let Some(values) = self.0.get(name) else { return NONE.to_owned() };
         let shown = values.iter().take(VALUES_MAX).map(String::as_str);
         Vec::from_iter(shown.chain((values.len() > VALUES_MAX).then_some("others"))).join(" and ")
@@ -107,7 +107,7 @@ impl Inputs {
         self.0.keys().map(|name| (name.clone(), self.text(name))).collect()
     }
 
-    pub fn is_sealed(&self) -> bool {
+    pub(crate) fn is_simulated(&self) -> bool {
         self.text("world") == "sealed"
     }
 

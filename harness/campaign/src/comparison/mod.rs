@@ -6,10 +6,10 @@
 //! suite runs ─────── nights ──┘
 //! ```
 //!
-//! `case_figures` takes samples of each metric from a run. `rule` decides from the samples whether a
+//! `case_metrics` takes samples of each metric from a run. `rule` decides from the samples whether a
 //! metric has regressed, and `turns` does so for runs of two programs that alternated on one machine.
 
-pub(crate) mod case_figures;
+pub(crate) mod case_metrics;
 mod difference;
 mod groups;
 mod inputs;

@@ -2,22 +2,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::case_figures::CaseFigures;
+use super::case_metrics::CaseMetrics;
 use super::difference::{self, Comparison, Difference, Row, RunGroup};
 use super::rule::{CLEAR_SLOWDOWN, Conditions};
 use super::series::{Kind, SAMPLES_MIN, Series};
 use super::turns::{Pairs, Turns};
 
 /// One side of the comparison.
-pub(crate) struct NightFigures {
+pub struct NightMetrics {
     pub runs: RunGroup,
     /// By the name of the case.
-    pub cases: BTreeMap<String, CaseFigures>,
+    pub cases: BTreeMap<String, CaseMetrics>,
 }
 
-/// The number of a night's figures that can be a regression; at least 1.
-pub(crate) fn decisive_figures(cases: &BTreeMap<String, CaseFigures>) -> usize {
-    let of_case = |case: &CaseFigures| {
+/// The number of a night's metrics that can be a regression; at least 1.
+pub(crate) fn decisive_metrics(cases: &BTreeMap<String, CaseMetrics>) -> usize {
+    let of_case = |case: &CaseMetrics| {
         let measured = case.series.values().filter(|series| series.count() >= SAMPLES_MIN);
         measured
             .filter(|series| Conditions::between(case, case, 1).other_cause(series.kind).is_none())
@@ -27,8 +27,8 @@ pub(crate) fn decisive_figures(cases: &BTreeMap<String, CaseFigures>) -> usize {
 }
 
 /// Compares B to A.
-pub fn compare_nights(a: NightFigures, b: NightFigures) -> Comparison {
-    let figures = decisive_figures(&b.cases);
+pub fn compare_nights(a: NightMetrics, b: NightMetrics) -> Comparison {
+    let metrics = decisive_metrics(&b.cases);
     let mut rows = Vec::new();
     let mut changes: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     let mut uncompared = Vec::new();
@@ -42,7 +42,7 @@ pub fn compare_nights(a: NightFigures, b: NightFigures) -> Comparison {
         for change in in_a.inputs.changes_to(&in_b.inputs) {
             changes.entry(change.to_string()).or_default().push(name);
         }
-        let own = rows_of_case(in_a, in_b, &Turns::default(), figures).into_iter();
+        let own = rows_of_case(in_a, in_b, &Turns::default(), metrics).into_iter();
         if own.as_slice().iter().all(|row| row.difference == Difference::NotMeasured) {
             uncompared.push(name.clone());
         }
@@ -55,23 +55,23 @@ pub fn compare_nights(a: NightFigures, b: NightFigures) -> Comparison {
     Comparison::new(a.runs, b.runs, unlike, uncompared, rows)
 }
 
-/// A row for each figure. `turns` has the runs of both sides that took turns.
+/// A row for each metric. `turns` has the runs of both sides that took turns.
 pub(super) fn rows_of_case(
-    a: &CaseFigures,
-    b: &CaseFigures,
+    a: &CaseMetrics,
+    b: &CaseMetrics,
     turns: &Turns,
-    figures: usize,
+    metrics: usize,
 ) -> Vec<Row> {
-    let conditions = Conditions::between(a, b, figures);
+    let conditions = Conditions::between(a, b, metrics);
     let mut rows = Vec::new();
-    for (figure, in_b) in &b.series {
-        let Some(in_a) = a.series.get(figure) else { continue };
-        let mut row = row(figure.clone(), in_a, in_b, conditions);
-        match (turns.decide(figure, conditions), row.difference) {
+    for (metric, in_b) in &b.series {
+        let Some(in_a) = a.series.get(metric) else { continue };
+        let mut row = row(metric.clone(), in_a, in_b, conditions);
+        match (turns.decide(metric, conditions), row.difference) {
             (Some(true), _) => row.difference = Difference::Worse,
             (Some(false), Difference::Worse) => row.difference = Difference::NotSeen,
             (None, _)
-                if turns.0.get(figure).is_some_and(Pairs::stays_undecided)
+                if turns.0.get(metric).is_some_and(Pairs::stays_undecided)
                     || in_b.is_clearly_worse_than(in_a, conditions) =>
             {
                 (row.difference, row.caveat) = (Difference::Worse, Some(CLEAR_SLOWDOWN));

@@ -1,11 +1,11 @@
-//! The rule for regressions, which nights and `compare` share: a figure is worse by more than its
+//! The rule for regressions, which nights and `compare` share: a metric is worse by more than its
 //! margin, and neither chance, the seed nor the machine explains that. Pure.
 //!
 //! `docs/reference/performance.md` has the measurements behind the margins.
 
 use runner::host::PROCESSOR;
 
-use super::case_figures::CaseFigures;
+use super::case_metrics::CaseMetrics;
 use super::series::{Kind, MILLION, Series, median};
 
 /// A regression is worse by at least this factor.
@@ -18,12 +18,12 @@ const OUTAGE_ALLOWANCE: u64 = 250_000_000;
 /// The share by which the seed alone can move a median of one run. All samples of a run have the same
 /// disks, and a restarted node of the store repeats its election timeouts, so no rank test sees this.
 const SEED_EFFECT: f64 = 0.7;
-/// The slowest typical sync and the longest stall that a sealed world draws.
-const SEALED_SYNC: u64 = 2_000_000;
-const SEALED_STALL: u64 = 50_000_000;
+/// The slowest typical sync and the longest stall that a simulation draws.
+const SIMULATED_SYNC: u64 = 2_000_000;
+const SIMULATED_STALL: u64 = 50_000_000;
 /// The factor by which other work on the machine can raise what a node uses.
 const MACHINE_EFFECT: f64 = 2.0;
-/// The same for the CPU time of a sealed node, much of which is switches to the tracer.
+/// The same for the CPU time of a simulated node, much of which is switches to the tracer.
 const TRACED_EFFECT: f64 = 3.0;
 /// Heaps and files grow in steps.
 const GROWTH_STEP: u64 = 4 << 20;
@@ -44,7 +44,7 @@ pub(super) const CLEAR_SLOWDOWN: &str =
 /// The circumstances under which two series are compared.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Conditions {
-    pub is_sealed: bool,
+    pub is_simulated: bool,
     /// Whether both sides had the same faults at the same times.
     pub(crate) has_same_plans: bool,
     /// The number of runs on the smaller side. None if both sides had the same seeds.
@@ -56,30 +56,30 @@ pub(crate) struct Conditions {
     pub(crate) is_full_load: bool,
     /// Whether the two sides ran in turns on one machine.
     pub(crate) is_in_turns: bool,
-    /// The number of figures that are compared together.
-    pub figures: usize,
+    /// The number of metrics that are compared together.
+    pub metrics: usize,
 }
 
 impl Conditions {
-    pub fn between(baseline: &CaseFigures, now: &CaseFigures, figures: usize) -> Conditions {
+    pub(crate) fn between(baseline: &CaseMetrics, now: &CaseMetrics, metrics: usize) -> Conditions {
         let inputs = [&baseline.inputs, &now.inputs];
         Conditions {
-            is_sealed: inputs.iter().all(|it| it.is_sealed()),
+            is_simulated: inputs.iter().all(|it| it.is_simulated()),
             has_same_plans: baseline.plans == now.plans,
             runs_with_other_seeds: now.runs_with_other_seeds(&baseline.seeds),
             has_other_processor: baseline.inputs.text(PROCESSOR) != now.inputs.text(PROCESSOR),
             is_drawn: inputs.iter().any(|it| it.are_drawn()),
             is_full_load: inputs.iter().any(|it| it.is_full_load()),
             is_in_turns: false,
-            figures,
+            metrics,
         }
     }
 
     pub(crate) fn depends_on_machine(self, kind: Kind) -> bool {
-        !self.is_sealed || matches!(kind, Kind::Cpu | Kind::Memory)
+        !self.is_simulated || matches!(kind, Kind::Cpu | Kind::Memory)
     }
 
-    /// Something other than the system that no margin covers for this kind of figure.
+    /// Something other than the system that no margin covers for this kind of metric.
     pub(crate) fn other_cause(self, kind: Kind) -> Option<&'static str> {
         let has_other_disks = self.runs_with_other_seeds == Some(1);
         let follows_pace =
@@ -101,7 +101,7 @@ impl Conditions {
             | Kind::Files
             | Kind::Threads
             | Kind::Data => return None,
-            _ if !self.is_sealed => MACHINE,
+            _ if !self.is_simulated => MACHINE,
             // The seed draws the time of a sync, and an operation may wait for any number of syncs.
             _ if has_other_disks && (kind == Kind::Latency || follows_pace) => {
                 "each side of the comparison is a single run, and its seed changes the latency \
@@ -119,19 +119,19 @@ impl Conditions {
         let by_seed = |amount: u64| (amount as f64 * seed_weight) as u64;
         let is_noisy = !self.is_in_turns && self.depends_on_machine(kind);
         let factor = match kind {
-            Kind::Cpu if is_noisy && self.is_sealed => TRACED_EFFECT,
+            Kind::Cpu if is_noisy && self.is_simulated => TRACED_EFFECT,
             Kind::Cpu | Kind::Memory | Kind::Files | Kind::Threads | Kind::Data if is_noisy => {
                 MACHINE_EFFECT
             }
             _ => FACTOR_MIN.max(1.0 + SEED_EFFECT * seed_weight),
         };
         let allowance = match kind {
-            Kind::Latency => by_seed(SEALED_SYNC),
-            Kind::TailLatency if self.is_sealed => by_seed(SEALED_STALL),
+            Kind::Latency => by_seed(SIMULATED_SYNC),
+            Kind::TailLatency if self.is_simulated => by_seed(SIMULATED_STALL),
             // Another build meets other stalls, even with the same seed.
-            Kind::TailLatency | Kind::RunTail => SEALED_STALL + by_seed(SEALED_STALL),
+            Kind::TailLatency | Kind::RunTail => SIMULATED_STALL + by_seed(SIMULATED_STALL),
             Kind::FaultLatency => by_seed(OUTAGE_ALLOWANCE),
-            Kind::Failover if self.is_sealed => 0,
+            Kind::Failover if self.is_simulated => 0,
             Kind::Failover | Kind::Recovery => OUTAGE_ALLOWANCE,
             Kind::Unserved => (SHARE_MIN * MILLION as f64) as u64,
             Kind::Memory | Kind::Data => GROWTH_STEP,
@@ -154,7 +154,7 @@ impl Series {
             && baseline.is_measured()
             && self.median() > conditions.tolerated(self.kind, median(&baseline.at_worst()))
             && (conditions.has_same_plans && self.stands_apart_from(baseline, conditions)
-                || self.chance(baseline) * conditions.figures as f64 <= FALSE_ALARMS)
+                || self.chance(baseline) * conditions.metrics as f64 <= FALSE_ALARMS)
     }
 
     /// Whether a slowdown for which [`Conditions::other_cause`] names the machine or the seed is too large
@@ -167,8 +167,8 @@ impl Series {
             }
             Kind::Memory | Kind::Data => return false,
 
-            Kind::Latency | Kind::Pace if conditions.is_sealed => {
-                usual.saturating_add(SYNCS_PER_OPERATION_MAX * SEALED_SYNC / 2)
+            Kind::Latency | Kind::Pace if conditions.is_simulated => {
+                usual.saturating_add(SYNCS_PER_OPERATION_MAX * SIMULATED_SYNC / 2)
             }
             // Only a simulation draws its disks from the seed, so the seed does not move a real run's median.
             Kind::Latency | Kind::Pace => usual,
@@ -212,10 +212,10 @@ mod tests {
     use super::*;
 
     const SCRIPTED: Conditions = Conditions {
-        is_sealed: true,
+        is_simulated: true,
         has_same_plans: true,
         runs_with_other_seeds: None,
-        figures: 10,
+        metrics: 10,
         has_other_processor: false,
         is_drawn: false,
         is_full_load: false,
@@ -238,16 +238,16 @@ mod tests {
     }
 
     #[test]
-    fn a_change_must_be_large_enough_and_unlikely_among_all_figures() {
+    fn a_change_must_be_large_enough_and_unlikely_among_all_metrics() {
         let before = failovers(500..508);
         assert!(failovers(650..658).is_worse_than(&before, SCRIPTED));
         assert!(!failovers(550..558).is_worse_than(&before, SCRIPTED));
         assert!(
-            !failovers(650..658).is_worse_than(&before, Conditions { figures: 500, ..SCRIPTED })
+            !failovers(650..658).is_worse_than(&before, Conditions { metrics: 500, ..SCRIPTED })
         );
         assert!(
             !failovers(650..658)
-                .is_worse_than(&before, Conditions { is_sealed: false, ..SCRIPTED })
+                .is_worse_than(&before, Conditions { is_simulated: false, ..SCRIPTED })
         );
     }
 
@@ -285,7 +285,7 @@ mod tests {
 
     #[test]
     fn twice_the_latency_of_a_real_run_is_too_much_to_ignore() {
-        let real = Conditions { is_sealed: false, runs_with_other_seeds: Some(1), ..SCRIPTED };
+        let real = Conditions { is_simulated: false, runs_with_other_seeds: Some(1), ..SCRIPTED };
         let is_clear = |kind, factor: u64, conditions| {
             let series =
                 |factor| Series::new(kind, Vec::from_iter((300..308).map(|it| it * factor)));
@@ -295,7 +295,7 @@ mod tests {
         assert!(!is_clear(Kind::TailLatency, 300, real), "a busy machine adds milliseconds");
         assert!(is_clear(Kind::TailLatency, 10_000, real));
         assert!(!is_clear(Kind::Latency, 30, Conditions { is_drawn: true, ..real }));
-        let other_disks = Conditions { is_sealed: true, ..real };
+        let other_disks = Conditions { is_simulated: true, ..real };
         assert!(
             !is_clear(Kind::Latency, 200, other_disks) && is_clear(Kind::Latency, 900, other_disks)
         );

@@ -1,6 +1,6 @@
-//! The samples of one figure. Pure.
+//! The samples of one metric. Pure.
 
-use report::figures::Cost;
+use report::metrics::Cost;
 use report::words;
 use serde::{Deserialize, Serialize};
 
@@ -98,15 +98,15 @@ impl Kind {
     }
 }
 
-/// The samples of one figure: one for each fault, for each slice of quiet time, or for each run.
+/// The samples of one metric: one for each fault, for each slice of quiet time, or for each run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Series {
+pub struct Series {
     pub kind: Kind,
     pub samples: Vec<u64>,
     /// Further samples that were cut short: the true time is at least this long.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) lower_bounds: Vec<u64>,
-    /// A value that chance could have given a sample too; see `CaseFigures::add_tails`.
+    /// A value that chance could have given a sample too; see `CaseMetrics::add_tails`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) by_chance: Option<u64>,
 }

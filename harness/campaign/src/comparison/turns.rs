@@ -1,18 +1,18 @@
 //! Two programs that ran in turns on one machine. The two runs of a pair meet about the same load, so
-//! the pairs decide the figures that depend on the machine. Pure.
+//! the pairs decide the metrics that depend on the machine. Pure.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::case_figures::CaseFigures;
+use super::case_metrics::CaseMetrics;
 use super::rule::Conditions;
 use super::series::Series;
 
 /// Fewest pairs that prove a regression, fewest pairs that rule it out, and most pairs of a night.
 pub(crate) const PAIRS_MIN: usize = 5;
 const CLEARING_MIN: usize = 3;
-pub const PAIRS_MAX: usize = 20;
+pub(crate) const PAIRS_MAX: usize = 20;
 /// The z-scores that prove a regression and that rule it out: chances of 0.05 % and 2 %.
 const PROVING: f64 = 3.3;
 const CLEARING: f64 = 2.0;
@@ -21,13 +21,13 @@ const SUSPECTING: f64 = 2.6;
 /// A pair counts as at most so many margins, so that one stall of the machine decides nothing.
 const EXCESS_MAX: f64 = 5.0;
 
-/// By figure.
+/// By metric.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Turns(pub(crate) BTreeMap<String, Pairs>);
 
 /// Each side has the median of each run.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Pairs {
+pub(crate) struct Pairs {
     pub(crate) baseline: Series,
     pub now: Series,
     /// The loss of each pair, in margins; negative if it is better.
@@ -36,22 +36,22 @@ pub struct Pairs {
 
 impl Turns {
     /// Adds one run of each program.
-    pub fn add(&mut self, baseline: &CaseFigures, now: &CaseFigures) {
+    pub(crate) fn add(&mut self, baseline: &CaseMetrics, now: &CaseMetrics) {
         // Another seed is one more cause of chance between the runs of a pair.
         let conditions = Conditions {
             is_in_turns: true,
             runs_with_other_seeds: None,
             ..Conditions::between(baseline, now, 1)
         };
-        for (figure, series) in &now.series {
+        for (metric, series) in &now.series {
             let kind = series.kind;
             let before = baseline
                 .series
-                .get(figure)
+                .get(metric)
                 .filter(|it| !it.is_lower_bound() && conditions.other_cause(kind).is_none());
             let Some(usual) = before.map(Series::median) else { continue };
             let empty = || Series::new(kind, Vec::new());
-            let pairs = self.0.entry(figure.clone()).or_insert_with(|| Pairs {
+            let pairs = self.0.entry(metric.clone()).or_insert_with(|| Pairs {
                 baseline: empty(),
                 now: empty(),
                 excesses: Vec::new(),
@@ -65,10 +65,10 @@ impl Turns {
         }
     }
 
-    /// Whether a figure has regressed; none if all runs together must decide. They know more about a
-    /// figure that does not depend on the machine.
-    pub(crate) fn decide(&self, figure: &str, conditions: Conditions) -> Option<bool> {
-        let pairs = self.0.get(figure)?;
+    /// Whether a metric has regressed; none if all runs together must decide. They know more about a
+    /// metric that does not depend on the machine.
+    pub(crate) fn decide(&self, metric: &str, conditions: Conditions) -> Option<bool> {
+        let pairs = self.0.get(metric)?;
         pairs
             .is_worse()
             .filter(|is_worse| *is_worse || conditions.depends_on_machine(pairs.now.kind))
@@ -100,7 +100,7 @@ impl Pairs {
         self.excesses.len() >= PAIRS_MAX && self.is_worse().is_none()
     }
 
-    /// None while it needs more pairs, or [stays undecided](Pairs::stays_undecided). A decision stays when other figures need further pairs.
+    /// None while it needs more pairs, or [stays undecided](Pairs::stays_undecided). A decision stays when other metrics need further pairs.
     pub(crate) fn is_worse(&self) -> Option<bool> {
         let pairs = self.excesses.len();
         (CLEARING_MIN..=pairs).find_map(|count| t_test(&self.excesses[..count], PROVING)).or_else(
@@ -134,9 +134,9 @@ mod tests {
 
     /// The machine becomes slower from pair to pair.
     fn is_worse(percents: &[u64]) -> Option<bool> {
-        let run = |cpu| CaseFigures {
+        let run = |cpu| CaseMetrics {
             series: [("cpu".to_owned(), Series::new(Kind::Cpu, vec![cpu]))].into(),
-            ..CaseFigures::default()
+            ..CaseMetrics::default()
         };
         let mut turns = Turns::default();
         (1..)

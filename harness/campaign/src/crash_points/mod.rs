@@ -1,4 +1,4 @@
-//! Crashes a sealed run at every moment that matters for durability,
+//! Crashes a simulated run at every moment that matters for durability,
 //! one at a time, and reports those that lose data.
 //!
 //! ```text
@@ -24,15 +24,16 @@ use report::exit_code::{Exit, Tally};
 use report::words;
 use runner::failure::FaultEffects;
 use runner::run::RunSpec;
+use runner::run::prepare::refusals;
 use runner::run::prepare::subject::Subject;
 use runner::run::process::relative_paths;
 use runner::run::records::own_files;
-use runner::run::sealed_world;
+use runner::run::spec::observation;
 use runner::run::spec::observation::Observation;
 use runner::scenario::{Step, StepSeed};
 use runner::usage::{BadUsage, duration};
-use sealed::events::{Event, Kind};
-use sealed::triggers::{Scope, Trigger};
+use tracer::events::{Event, Kind};
+use tracer::triggers::{Scope, Trigger};
 use workloads::plural::counted;
 
 use self::source::Moments;
@@ -228,7 +229,7 @@ impl Search {
                 return Ok(None);
             }
         }
-        let mut events = sealed_world::observed(run.folder_with_results()?)?.events;
+        let mut events = observation::observed(run.folder_with_results()?)?.events;
         run.remove();
         let times = START.as_nanos() as i64..self.end.as_nanos() as i64;
         events.retain(|event| {
@@ -239,7 +240,7 @@ impl Search {
 }
 
 /// The result of a search.
-pub(crate) struct Crashed {
+pub struct Crashed {
     pub tally: Tally,
     /// The lines for the terminal.
     pub summary: String,
@@ -249,13 +250,13 @@ pub(crate) struct Crashed {
 pub fn crash_points(runs: &ChildRuns, args: &CrashPointsSpec) -> anyhow::Result<Crashed> {
     let began = Instant::now();
     let Rerun { info, mut spec, jobs, subject } = args.rerun.open(&args.run)?;
-    sealed_world::check_run(&args.run, &info)?;
+    refusals::check_run(&args.run, &info)?;
     if args.crash == CrashKind::PowerLoss {
         spec.disk_model.get_or_insert_default();
     }
     let folder = std::path::absolute(&args.run)?.join("crash-points");
     let _lock = FolderLock::create(&folder)?;
-    // The description may have moved since the run.
+    // The adapter file may have moved since the run.
     let adapter = rerun::unchanged(&args.run)?.adapter.clone();
     let subject =
         subject.map_or_else(|| Subject::resolve(&spec.system, adapter.as_deref(), &folder), Ok)?;
@@ -263,7 +264,7 @@ pub fn crash_points(runs: &ChildRuns, args: &CrashPointsSpec) -> anyhow::Result<
         .accepted
         .or_beside(subject.adapter.as_deref())
         .read()?
-        .and_documented(&subject.description)?;
+        .and_documented(&subject.adapter_file)?;
     let mut campaign = Campaign { accepted: accepted.clone(), ..Campaign::default() };
     campaign.history.commits.extend(current_commit());
     let reports = accepted
@@ -271,10 +272,10 @@ pub fn crash_points(runs: &ChildRuns, args: &CrashPointsSpec) -> anyhow::Result<
         .iter()
         .map(|it| EntryReport::new(it, it.mismatch(subject.name(), &BTreeMap::new())));
     campaign.journal.entry_reports.extend(reports);
-    campaign.request.expected.has_own_load = subject.description.has_own_load();
+    campaign.request.expected.has_own_load = subject.adapter_file.has_own_load();
     let untested = &mut campaign.request.untested;
     untested.waived.extend(args.waivers.names());
-    let can_run = untested.check_run(&Machine::probe(Some(&folder))?, &spec, &subject.description);
+    let can_run = untested.check_run(&Machine::probe(Some(&folder))?, &spec, &subject.adapter_file);
     // The crash point is the trigger of a finding, so the driver gets no experiments.
     let mut driver = Driver::new(runs, &folder, campaign, |_| {})?;
     // `prune` must find this folder in the record of the run.
@@ -294,7 +295,7 @@ pub fn crash_points(runs: &ChildRuns, args: &CrashPointsSpec) -> anyhow::Result<
         let specs = vec![subject.applied_to(search.spec.clone())];
         let tests_disks = args.crash == CrashKind::PowerLoss;
         driver.run_controls(&[ControlGroup {
-            system: &subject.description,
+            system: &subject.adapter_file,
             setting: String::new(),
             specs,
             tests_disks,

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use sealed::events::{Event, Kind};
-use sealed::triggers::{Scope, Trigger};
+use tracer::events::{Event, Kind};
+use tracer::triggers::{Scope, Trigger};
 
 use super::CrashKind;
 

@@ -10,7 +10,7 @@ use quick_junit::Report;
 use report::{disk_losses, files, recorded_run, words};
 use runner::run::command_line::{quoted, with_arguments};
 use runner::run::records::own_files::claim;
-use sealed::triggers::Trigger;
+use tracer::triggers::Trigger;
 
 use super::{Crashed, Search, slot};
 use crate::evaluation::{Campaign, CampaignFacts, Evaluation, RunCounts, RunStatus};

@@ -15,14 +15,14 @@ use crate::executor::shards::Part;
 use crate::outcome::UsualLines;
 
 /// A time step in seconds that keeps two events in order, although JSON rounds their times.
-pub(super) const TICK: f64 = 0.001;
+pub(crate) const TICK: f64 = 0.001;
 
 /// One execution of `suite`, `hunt` or `crash-points`: the inputs of [`evaluate`], and what the reports
 /// need besides. No result is stored here; [`Campaign::evaluate`] computes it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Campaign {
-    pub(crate) journal: Journal,
+pub struct Campaign {
+    pub journal: Journal,
     pub request: Request,
     pub accepted: Accepted,
     /// The duration of the campaign so far, over all commands that continued it.

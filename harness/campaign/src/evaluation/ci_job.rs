@@ -17,7 +17,7 @@ const FETCHED_RESULTS: &str = "BREAKWATER_FETCHED_RESULTS";
 /// What the environment of a CI job says about the job. All fields are `None` outside of CI.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct CiJob {
+pub struct CiJob {
     /// The address of the job's web page.
     pub url: Option<String>,
     fetch_command: Option<String>,
@@ -57,7 +57,7 @@ impl Evaluation {
         let is_of_user =
             |it: &&Finding| !["", DEFAULT_SYSTEM].contains(&it.profile.system.as_str());
         let is_simulated =
-            self.failing_findings().filter(is_of_user).map(|it| it.smallest.run.is_sealed);
+            self.failing_findings().filter(is_of_user).map(|it| it.smallest.run.is_simulated);
         Some(if is_simulated.max()? {
             "An exact replay on another machine needs this build of Breakwater, the adapter file, and the \
              programs and files that the simulated run has read. Exports leave those files out, because they \
@@ -79,7 +79,7 @@ impl Evaluation {
                 return None;
             };
             let run = &self.findings[number - 1].smallest.run;
-            let folder = run.folder.as_ref().filter(|_| run.is_sealed)?;
+            let folder = run.folder.as_ref().filter(|_| run.is_simulated)?;
             let prefix = self.job.replay_prefix.as_ref()?;
             Some(format!("{prefix}/{}", command_line::quoted(folder.as_ref())))
         };

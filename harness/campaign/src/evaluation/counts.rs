@@ -49,7 +49,7 @@ pub(crate) enum RunStatus {
 
 impl RunStatus {
     /// The status of a whole run, given its `occurrences` from [`Occurrence::all_of`].
-    pub fn of_run(run: &Evidence, occurrences: &[Occurrence]) -> RunStatus {
+    pub(crate) fn of_run(run: &Evidence, occurrences: &[Occurrence]) -> RunStatus {
         RunStatus::of(run, occurrences, None)
     }
 
@@ -104,7 +104,7 @@ fn shortened(reason: &str) -> String {
 /// The number of a campaign's runs with each status. The JSON names are those of released files.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct RunCounts {
+pub struct RunCounts {
     /// Number of runs that tested a case. Repetitions and experiments are not included.
     pub runs: u64,
     pub valid: u64,
@@ -134,13 +134,13 @@ struct InconclusiveRuns {
 /// The number of one case's runs with each [`RunStatus`].
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct CaseCounts {
-    pub(super) runs: u64,
+pub struct CaseCounts {
+    pub(crate) runs: u64,
     pub valid: u64,
     failed: u64,
     undecided: u64,
     #[serde(rename = "not_made")]
-    pub(super) harness_errors: u64,
+    pub(crate) harness_errors: u64,
     #[serde(rename = "refused")]
     bad_usage: u64,
     /// Number of runs whose cluster did not start.
@@ -149,7 +149,7 @@ pub(crate) struct CaseCounts {
     /// The classes of all faults in the valid and the failed runs.
     pub(super) faults: BTreeSet<FaultClass>,
     /// Why the first undecided run, or else the latest inconclusive run, was not valid.
-    pub(super) reason: String,
+    pub(crate) reason: String,
     /// The command that repeats the run from which `reason` is taken.
     command: String,
 }

@@ -23,18 +23,18 @@ const GIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The result of the comparison. It is stored, because the earlier campaigns may be deleted later.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct History {
+pub struct History {
     /// The git commit of the working directory, which usually holds the system under test. A merged
     /// campaign has one for each shard. Empty outside a git checkout.
     pub(crate) commits: Vec<String>,
     /// The age of each finding, by the failure of the finding's example run.
-    pub(super) ages: Vec<(FailureId, FailureAge)>,
-    pub(super) absent: Vec<AbsentFailure>,
+    pub(crate) ages: Vec<(FailureId, FailureAge)>,
+    pub(crate) absent: Vec<AbsentFailure>,
 }
 
 /// A failure that an earlier campaign had, and this campaign does not have.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct AbsentFailure {
+pub(crate) struct AbsentFailure {
     title: String,
     age: FailureAge,
     command: Option<String>,

@@ -48,7 +48,7 @@ pub struct Item {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum ItemKind {
+pub enum ItemKind {
     /// The finding with this number, counted from 1.
     Finding(usize),
     /// The finding with this number, which may be an artefact of the simulation.
@@ -69,7 +69,7 @@ pub(crate) enum ItemKind {
 
 /// When a failure first appeared. Outside a git checkout, names of campaigns stand for the commits.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct FailureAge {
+pub struct FailureAge {
     pub status: Novelty,
     /// The latest commit that was tested for the failure and did not have it.
     pub(crate) last_good: Option<String>,
@@ -80,7 +80,7 @@ pub(crate) struct FailureAge {
 /// How a failure compares with the previous campaign that tested the same cases.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Novelty {
+pub enum Novelty {
     #[default]
     New,
     Ongoing,
@@ -93,7 +93,7 @@ pub(crate) enum Novelty {
 
 /// A list below the table of results, for example of the accepted findings.
 #[derive(Debug, Clone)]
-pub(crate) struct Note {
+pub struct Note {
     /// The short name of the list on the terminal.
     pub label: &'static str,
     /// The name of the list on pages and in Markdown.

@@ -13,7 +13,7 @@ use crate::outcome::{Explanation, Observations, RunOutcome};
 /// explanations are only appended, and never changed or removed.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Journal {
+pub struct Journal {
     pub runs: Vec<Arc<RunOutcome>>,
     pub(crate) explanations: Vec<Explanation>,
     /// The results of the negative controls. A command that continues the campaign runs them anew.

@@ -11,24 +11,23 @@
 //! evaluating again. Only a command that cannot produce a result chooses its own exit code: after
 //! bad usage, after an error of the harness, and as an interrupted shard that should be restarted.
 
-mod campaign;
+pub(crate) mod campaign;
 mod ci_job;
 pub mod controls;
 mod counts;
-mod history;
+pub(crate) mod history;
 mod item;
-mod journal;
-pub mod released;
+pub(crate) mod journal;
 mod request;
 #[cfg(test)]
-pub mod tests;
+pub(crate) mod tests;
 
 use std::collections::BTreeSet;
 
 use report::exit_code::{Exit, Tally};
 use report::words;
 
-pub(crate) use self::campaign::Campaign;
+pub use self::campaign::Campaign;
 pub(crate) use self::ci_job::CiJob;
 pub(crate) use self::counts::{CaseCounts, RunCounts, RunStatus};
 pub(crate) use self::history::{COMPARED_MAX, current_commit};
@@ -43,7 +42,7 @@ use crate::outcome::Observations;
 
 /// The result of a campaign. The terminal output, `summary.md`, `junit.xml` and the pages only show it.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Evaluation {
+pub struct Evaluation {
     /// The rows of the table of results. The worst [`Item::exit`] is the exit code of the campaign.
     pub items: Vec<Item>,
     /// Further information below the table, which has no effect on the exit code.
@@ -62,7 +61,7 @@ pub(crate) struct Evaluation {
 
 /// Tells whether an accepted finding has occurred in a campaign.
 #[derive(Debug, Clone)]
-pub(crate) struct EntryStatus {
+pub struct EntryStatus {
     pub label: Label,
     has_occurred: bool,
     /// For example `occurred in 3 runs; its scenario still fails`.

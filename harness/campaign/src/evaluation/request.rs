@@ -37,7 +37,7 @@ pub struct Request {
 
 /// The facts about a campaign that no single run shows. The default is a campaign that is still running.
 #[derive(Debug, Default)]
-pub(crate) struct CampaignFacts {
+pub struct CampaignFacts {
     /// False if the campaign is still running or was interrupted.
     pub(crate) is_finished: bool,
     /// For a merged campaign, one sentence for each missing, repeated or mismatched shard.

@@ -3,7 +3,7 @@
 mod grouping;
 mod history;
 mod properties;
-mod released;
+mod stored;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -26,7 +26,7 @@ const STALE: &str = "anomaly = 'stale-read'";
 const READ_ONLY: &str = "check = 'recovery', asked = 'write'";
 
 /// A run of `case` with the given faults, settings and failures. It ends after all earlier outcomes.
-pub fn outcome(case: &str, had: &[&str], failures: &[&str]) -> RunOutcome {
+pub(crate) fn outcome(case: &str, had: &[&str], failures: &[&str]) -> RunOutcome {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     let number = NEXT.fetch_add(1, Ordering::Relaxed);
     let (evidence, purpose) = (Evidence::example(had, failures), RunPurpose::Case(case.to_owned()));
@@ -53,7 +53,7 @@ fn inconclusive(kind: InconclusiveKind, check: &str) -> RunOutcome {
 }
 
 /// A suite with these runs, which accepts [`STALE`] and [`READ_ONLY`].
-pub fn campaign(runs: impl IntoIterator<Item = RunOutcome>) -> Campaign {
+pub(crate) fn campaign(runs: impl IntoIterator<Item = RunOutcome>) -> Campaign {
     let accepted = Accepted { entries: vec![Entry::example(&["kill"], &[STALE, READ_ONLY])] };
     let mut campaign = Campaign { accepted, ..Campaign::default() };
     campaign.request.has_exit_code_3 = true;

@@ -48,7 +48,7 @@ pub(super) const SYSTEM_OPTIONS: [&str; 16] = [
 
 /// The result of the negative control of one workload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Control {
+pub struct Control {
     pub workload: String,
     /// A label for the system, settings and execution mode, if the campaign tests several
     /// combinations.

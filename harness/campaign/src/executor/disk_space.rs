@@ -20,7 +20,7 @@ const SHARES_OF_A_SMALL_DISK: u64 = 8;
 
 /// Decides whether the disk has room for another run.
 #[derive(Debug, Default)]
-pub(crate) struct DiskGuard {
+pub struct DiskGuard {
     /// The size of the largest run that has ended so far, in bytes.
     largest_run: Cell<u64>,
     has_run_out: Cell<bool>,

@@ -23,7 +23,7 @@ const NOT_STARTED: &str = "failed the check `start`";
 /// be called while the process has one thread.
 pub fn make(run: &mut ResolvedRun) -> anyhow::Result<bool> {
     let needs_rate =
-        run.spec.lacks_rate && run.adapter.is_some() && !run.description().has_own_load();
+        run.spec.lacks_rate && run.adapter.is_some() && !run.adapter_file().has_own_load();
     let needs_control = run.needs_control() && run.checklist().waiver_of(CONTROL).is_none();
     if !needs_rate && !needs_control {
         return Ok(true);
@@ -40,7 +40,7 @@ pub fn make(run: &mut ResolvedRun) -> anyhow::Result<bool> {
     if needs_control {
         let tests_disks = run.plan.iter().any(|planned| controls::tests_disks(planned.kind));
         let specs = std::slice::from_ref(&run.spec);
-        for spec in controls::plan(&run.description(), specs, tests_disks)? {
+        for spec in controls::plan(&run.adapter_file(), specs, tests_disks)? {
             let mut last = None;
             controls::with_attempts(&spec, |spec| {
                 let Some(child) = one(&runs, run, spec, CONTROL)? else {

@@ -12,7 +12,7 @@ use clap::Args;
 use runner::run::records::own_files::{self, OwnFile};
 use runner::run::records::run_files::{self, Private, RunFile};
 use runner::run::records::run_folder::CREATED;
-use runner::run::sealed_world::{WORLD, kept_files, repetition};
+use runner::run::simulation::{WORLD, repetition};
 
 use super::file_tree::{copy_file, files_below, link_or_copy};
 use super::folder::{INDEX, JUNIT, SUMMARY};

@@ -64,7 +64,7 @@ impl DatedName {
 
 /// A sort key that orders campaigns by the time of their creation, oldest first.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct CreationOrder {
+pub struct CreationOrder {
     /// The recorded creation time, or only the date for campaigns of earlier releases, which
     /// recorded no time.
     time: Option<String>,

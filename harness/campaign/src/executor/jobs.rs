@@ -10,7 +10,7 @@ use runner::failure::Evidence;
 use runner::run::RunSpec;
 use runner::run::detection::evidence::{has_ended, has_load};
 use runner::run::records::{cut_off, own_files};
-use runner::run::sealed_world::spin;
+use runner::run::simulation::spin;
 
 use super::child_runs::ChildRuns;
 use super::folder::RUNS;
@@ -38,16 +38,16 @@ pub struct Job {
     /// The seed of the run. Records identify a run by `name` and this seed.
     pub seed: u64,
     /// The name of the run's folder below the campaign's `runs` folder.
-    pub(crate) slot: String,
-    pub(crate) is_repetition: bool,
+    pub slot: String,
+    pub is_repetition: bool,
     /// Whether the run is a simulation of a few seconds. Such a run is stopped if it takes far
     /// longer than the other short runs.
     pub is_short: bool,
     /// Whether the run is reported only after all runs that started earlier, so that results do not
     /// depend on the number of parallel jobs.
-    pub(crate) keeps_order: bool,
+    pub keeps_order: bool,
     /// Whether no other run may execute at the same time as this run.
-    pub(crate) is_alone: bool,
+    pub is_alone: bool,
 }
 
 /// The limits on parallelism, time and repetitions under which a campaign executes its jobs.
@@ -312,7 +312,7 @@ impl EndedJob {
     /// The time that the run took from the campaign's budget. A simulated run counts with at most
     /// its CPU time, because it may have been paused in favour of real runs.
     pub fn cost(&self) -> Duration {
-        if self.job.spec.is_sealed() { self.run.took.min(self.run.cpu) } else { self.run.took }
+        if self.job.spec.is_simulated() { self.run.took.min(self.run.cpu) } else { self.run.took }
     }
 }
 

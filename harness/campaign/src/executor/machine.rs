@@ -13,9 +13,9 @@ use platform::capability::Capability;
 use platform::{Capabilities, FabricChoice, PlatformChoice, own_process, short_command};
 use runner::run::RunSpec;
 use runner::run::command_line;
-use sealed::WorldOptions;
 use serde::{Deserialize, Serialize};
 use systems::Adapter;
+use tracer::WorldOptions;
 
 use crate::executor::file_tree::{create_folder, remove_folder};
 
@@ -34,16 +34,16 @@ pub struct MissingCapability {
 /// What this machine supports: kernel features, simulated runs and containers.
 pub struct Machine {
     pub capabilities: Capabilities,
-    pub without_sealed_world: Option<MissingCapability>,
+    pub without_simulation: Option<MissingCapability>,
     without_containers: Option<MissingCapability>,
 }
 
 impl Machine {
-    /// Probes this machine. Also tries a simulation if `sealed_in` gives a folder for it.
+    /// Probes this machine. Also tries a simulation if `simulated_in` gives a folder for it.
     ///
     /// Must be called while the process has one thread, and after the system's container images are
     /// loaded.
-    pub fn probe(sealed_in: Option<&Path>) -> anyhow::Result<Machine> {
+    pub fn probe(simulated_in: Option<&Path>) -> anyhow::Result<Machine> {
         let capabilities = platform::probe()?;
         let namespaces =
             first_missing(&capabilities, &[Capability::Namespaces, Capability::Mounts]);
@@ -55,9 +55,9 @@ impl Machine {
                 }),
             })
         };
-        let error = sealed_in.map(try_sealed_world).transpose()?.flatten();
+        let error = simulated_in.map(try_simulation).transpose()?.flatten();
         Ok(Machine {
-            without_sealed_world: error.map(|error| lack(format!("simulated runs fail: {error}"))),
+            without_simulation: error.map(|error| lack(format!("simulated runs fail: {error}"))),
             without_containers: try_container().map(lack),
             capabilities,
         })
@@ -72,8 +72,8 @@ impl Machine {
     ) -> Option<MissingCapability> {
         let needs_namespaces =
             system.has_own_ports() || spec.platform == PlatformChoice::Namespaces;
-        let of_world = match spec.is_sealed() {
-            true => self.without_sealed_world.clone(),
+        let of_world = match spec.is_simulated() {
+            true => self.without_simulation.clone(),
             false => self.without_namespaces(spec).filter(|_| needs_namespaces),
         };
         of_world.or_else(|| self.without_containers.clone())
@@ -96,7 +96,7 @@ impl Machine {
                 remedy: "leave that option out".to_owned(),
             })
         };
-        if spec.is_sealed() {
+        if spec.is_simulated() {
             None
         } else if !is_of_disks && !is_of_packets && !is_of_members {
             missing(Capability::Clocks).filter(|_| kind.requirements.contains(&Requirement::Clock))
@@ -152,7 +152,7 @@ fn try_container() -> Option<String> {
 
 /// Tries to run this program with `--version` in a simulation. Returns the simulation's error if
 /// that fails.
-fn try_sealed_world(out: &Path) -> anyhow::Result<Option<sealed::WorldError>> {
+fn try_simulation(out: &Path) -> anyhow::Result<Option<tracer::WorldError>> {
     let folder = out.join(format!(".probe-{}", runner::run::spec::random_seed()));
     create_folder(&folder)?;
     let options = WorldOptions {
@@ -171,10 +171,10 @@ fn try_sealed_world(out: &Path) -> anyhow::Result<Option<sealed::WorldError>> {
         shows_output: false,
         leaks_clock: false,
     };
-    let mut setup = sealed::Setup::default();
-    setup.fixed_places = Some(runner::run::sealed_world::places::of(None));
+    let mut setup = tracer::Setup::default();
+    setup.fixed_places = Some(runner::run::simulation::places::of(None));
     setup.needed = vec![options.program.clone()];
-    let ended = sealed::run_world(options, setup);
+    let ended = tracer::run_world(options, setup);
     remove_folder(&folder)?;
     Ok(ended.err())
 }

@@ -14,7 +14,7 @@
 //! | `machine`, `controls` | test beforehand that the machine and the checks work |
 //! | `earlier_runs` | makes the rate probe and the negative controls of a single run |
 //! | `rate_probe`, `seeds` | choose the rate and the seed of a run |
-//! | `run_evidence`, `run_record`, `key_figures` | summarise a finished run |
+//! | `run_evidence`, `run_record`, `key_metrics` | summarise a finished run |
 //! | `folder`, `file_tree`, `archive` | create, lock and prune the folders of campaigns |
 //! | `exported` | list the files that may leave the machine |
 //! | `disk_space`, `node_data` | keep a campaign from filling the disk |
@@ -29,7 +29,7 @@ pub mod exported;
 pub mod file_tree;
 pub mod folder;
 pub mod jobs;
-pub mod key_figures;
+pub mod key_metrics;
 pub mod machine;
 pub(crate) mod maps;
 pub(crate) mod node_data;

@@ -17,7 +17,7 @@ const BLOCK: usize = 4096;
 const DEPTH_MAX: usize = 16;
 
 /// The folders with node data in the folder of a run.
-pub fn folders(run: &Path) -> Vec<PathBuf> {
+pub(crate) fn folders(run: &Path) -> Vec<PathBuf> {
     let subfolders = |folder: &Path| entries(folder, FileType::is_dir).unwrap_or_default();
     subfolders(&run.join("nodes")).iter().flat_map(|node| subfolders(node)).collect()
 }
@@ -30,7 +30,7 @@ pub(super) fn is_data_folder(folder: &Path) -> bool {
 }
 
 /// Deletes the node data of a run. The logs of the nodes stay.
-pub fn remove(run: &Path) {
+pub(crate) fn remove(run: &Path) {
     for folder in folders(run) {
         // If the data cannot be deleted, the user finds it in the folder.
         let _ = std::fs::remove_dir_all(folder);

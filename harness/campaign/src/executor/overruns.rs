@@ -22,7 +22,7 @@ pub(crate) struct ShortRunLimit {
 }
 
 impl ShortRunLimit {
-    pub fn add(&mut self, took: Duration) {
+    pub(super) fn add(&mut self, took: Duration) {
         self.runs += 1;
         self.total += took;
     }
@@ -32,7 +32,7 @@ impl ShortRunLimit {
     }
 
     /// The wall-clock duration after which a short simulated run is stopped.
-    pub fn limit(&self) -> Duration {
+    pub(super) fn limit(&self) -> Duration {
         let average = (self.total + self.unlimited.max(ASSUMED_DURATION)) / (self.runs + 1);
         (average * LIMIT_FACTOR).max(LIMIT_MIN)
     }
@@ -51,7 +51,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_sealed_run_of_a_slow_system_gets_more_time() {
+    fn the_first_simulated_run_of_a_slow_system_gets_more_time() {
         let mut overruns = ShortRunLimit::default();
         overruns.set_duration_of_full_run(Duration::from_secs(60));
         assert_eq!(overruns.limit().as_secs(), 480);

@@ -20,7 +20,6 @@ use runner::run::RunSpec;
 use runner::run::command_line;
 use runner::run::logs::node_logs;
 use runner::run::records::own_files;
-use runner::run::sealed_world::kept_files;
 use runner::scenario;
 
 use super::child_runs::{ChildRuns, WaitEnd, exit, pass_on};
@@ -83,7 +82,7 @@ fn io_error(error: anyhow::Error) -> io::Error {
 
 /// A run in a child process that has exited, with its results.
 #[derive(Debug)]
-pub(crate) struct ChildRun {
+pub struct ChildRun {
     pub exit: Exit,
     /// The `out` folder of a [`Request::InFolder`]; `None` for other requests.
     pub(super) out: Option<PathBuf>,
@@ -447,5 +446,5 @@ pub fn cores() -> usize {
 /// The signal that cancels a run with `spec`. A real run gets SIGTERM, because it must heal its
 /// faults; a simulated run can be killed.
 pub(crate) fn cancel_signal(spec: &RunSpec) -> Signal {
-    if spec.is_sealed() { Signal::SIGKILL } else { Signal::SIGTERM }
+    if spec.is_simulated() { Signal::SIGKILL } else { Signal::SIGTERM }
 }

@@ -48,7 +48,7 @@ const LOAD_OPTIONS: [&str; 9] = [
 ];
 
 fn headroom(run: &ResolvedRun) -> f64 {
-    if run.spec.is_sealed() { HEADROOM_SIMULATED } else { HEADROOM_REAL }
+    if run.spec.is_simulated() { HEADROOM_SIMULATED } else { HEADROOM_REAL }
 }
 
 /// The probe for `run`.

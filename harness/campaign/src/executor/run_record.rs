@@ -13,7 +13,7 @@ use runner::failure::{Evidence, Signature};
 use serde::{Deserialize, Serialize};
 
 use super::jobs::Job;
-use super::key_figures::KeyFigures;
+use super::key_metrics::KeyMetrics;
 use super::pool::ChildRun;
 
 /// Maximum number of lines from the end of stderr that are stored for a run without results.
@@ -46,7 +46,8 @@ pub struct RunRecord {
     /// The main metrics of the run. `None` if the run has no results, and in the records of earlier
     /// releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub figures: Option<KeyFigures>,
+    #[serde(rename = "figures")]
+    pub metrics: Option<KeyMetrics>,
     /// The fraction of time windows in which any operation succeeded. This field, `p99` and
     /// `recovery` come from the records of earlier releases, and are shown if `figures` is missing.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -64,7 +65,7 @@ pub struct RunRecord {
     /// The combinations of fault, operation and node that the run exercised.
     #[serde(default)]
     pub coverage: Vec<CoverageCell>,
-    /// A description of the first failure in `remaining`.
+    /// An adapter file of the first failure in `remaining`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub violation: Option<String>,
     /// The first entry of `struck_by`, if all failures of the run are accepted.
@@ -93,7 +94,7 @@ impl RunRecord {
     ) -> RunRecord {
         let stderr = run.stderr_tail(STDERR_LINES).replace('\n', " ");
         let kept_from = stderr.ceil_char_boundary(stderr.len().saturating_sub(STDERR_BYTES));
-        let figures = run.folder.as_ref().and_then(|folder| recorded_run::figures(folder).ok()?);
+        let metrics = run.folder.as_ref().and_then(|folder| recorded_run::metrics(folder).ok()?);
         // The process of a run exits with 255 if its cluster does not start, but that is a failure
         // of the system under test and not of the harness.
         let exit = if evidence.exit() == Exit::Invalid { Exit::Invalid } else { run.verdict() };
@@ -108,7 +109,7 @@ impl RunRecord {
             command: job.spec.shell_command().unwrap_or_default(),
             portable_command: None,
             summary: stderr[kept_from..].to_owned(),
-            figures: figures.as_ref().map(KeyFigures::of),
+            metrics: metrics.as_ref().map(KeyMetrics::of),
             availability: None,
             p99: None,
             recovery: None,

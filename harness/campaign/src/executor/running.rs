@@ -13,7 +13,7 @@ use platform::output;
 use runner::run::detection::evidence::has_ended;
 use runner::run::prepare::resolved::ResolvedRun;
 use runner::run::process::overtime::EXTRA_LIMITS;
-use runner::run::sealed_world;
+use runner::run::simulation;
 
 use super::child_runs::{pass_on, signal_tracer};
 use super::folder::now;
@@ -57,7 +57,7 @@ pub(super) struct Running {
     /// Whether the run was stopped because the campaign's time budget was used up.
     pub(super) is_late: bool,
     progress: HangDetector,
-    /// Set if the run burns CPU time without progress: a description of the hang, and its virtual
+    /// Set if the run burns CPU time without progress: an adapter file of the hang, and its virtual
     /// time.
     pub(super) hang: Option<(String, Duration)>,
 }
@@ -84,12 +84,12 @@ impl Running {
     fn look_for_hang(&mut self, child: &Child) {
         // Clients that restart during an outage burn CPU time too, which says nothing about the
         // system.
-        let cpu = || runner::host::cpu_time_of_tree(child.id(), sealed_world::is_harness_inside);
+        let cpu = || runner::host::cpu_time_of_tree(child.id(), simulation::is_harness_inside);
         let sample = ProgressSnapshot::read(&self.out.join(LATEST), cpu);
         // One test command may compute for minutes before it succeeds.
         let has_operations = || {
             ResolvedRun::resolve(self.job.spec.clone())
-                .is_ok_and(|run| !run.description().has_own_load())
+                .is_ok_and(|run| !run.adapter_file().has_own_load())
         };
         let hang = sample.and_then(|sample| Some((self.progress.stuck(sample)?, sample.time)));
         self.hang = hang.filter(|_| has_operations());
@@ -109,7 +109,7 @@ impl Running {
         {
             self.began += since.elapsed();
             signal_tracer(child, Signal::SIGCONT);
-        } else if is_paused && self.job.spec.is_sealed() && self.aborted.is_none() {
+        } else if is_paused && self.job.spec.is_simulated() && self.aborted.is_none() {
             self.paused_at.get_or_insert_with(Instant::now);
             signal_tracer(child, Signal::SIGSTOP);
         }
@@ -121,7 +121,7 @@ impl Running {
         if self.paused_at.is_some() {
             return;
         }
-        if self.job.spec.is_sealed() && self.aborted.is_none() {
+        if self.job.spec.is_simulated() && self.aborted.is_none() {
             self.look_for_hang(child);
         }
         let age = self.began.elapsed();
@@ -150,7 +150,7 @@ impl Running {
         let end = stopped + FINISH_TIME_MAX + recovery + spec.check_time_budget;
         let judging = if has_ended(&run) { spec.check_time_budget } else { Duration::ZERO };
         // A real cluster may take long to stop, and records nothing meanwhile.
-        let is_stuck = age >= self.recorded.1 + SILENCE_MAX && (spec.is_sealed() || size == 0);
+        let is_stuck = age >= self.recorded.1 + SILENCE_MAX && (spec.is_simulated() || size == 0);
         match self.aborted {
             Some(aborted) if age >= aborted + KILL_DELAY + judging => {
                 pass_on(child, Signal::SIGKILL)

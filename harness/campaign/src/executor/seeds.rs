@@ -62,7 +62,7 @@ fn has_process_setup(spec: &RunSpec) -> bool {
     let subject = || Subject::resolve(&spec.system, spec.adapter.as_deref(), &spec.out);
     spec.setup != SetupSpec::plain()
         && subject().is_ok_and(|subject| {
-            let names = subject.description.parameters().iter().map(|parameter| parameter.name);
+            let names = subject.adapter_file.parameters().iter().map(|parameter| parameter.name);
             names.eq(processes::PARAMETERS.iter().map(|parameter| parameter.name))
         })
 }

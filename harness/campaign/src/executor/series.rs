@@ -25,7 +25,7 @@ pub enum RunSeriesError {
 /// and prints their output in that order.
 pub fn run(first: &ResolvedRun) -> Result<Tally, RunSeriesError> {
     let runs = ChildRuns::prepare().map_err(RunSeriesError::Start)?;
-    let jobs = if first.spec.is_sealed() { cores() } else { 1 };
+    let jobs = if first.spec.is_simulated() { cores() } else { 1 };
     let request = |number: u64| {
         ((), Request::OwnCommand { seed: first.seed.wrapping_add(number), is_held: jobs > 1 })
     };

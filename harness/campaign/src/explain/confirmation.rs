@@ -19,14 +19,14 @@ const SEARCH_INCONCLUSIVE_MAX: u32 = 12;
 
 /// Where a run of `confirm` comes from: the finding's own scenario, or a search for the defect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum RunOrigin {
+pub enum RunOrigin {
     Scenario,
     Search,
 }
 
 /// Counts the runs of one [`RunOrigin`].
 #[derive(Debug, Default)]
-pub(crate) struct OriginCounts {
+pub struct OriginCounts {
     started: u32,
     pub passed: u32,
     inconclusive_in_a_row: u32,

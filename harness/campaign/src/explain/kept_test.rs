@@ -21,9 +21,9 @@ use runner::scenario::{
 use runner::usage::BadUsage;
 
 use crate::acceptance::EntrySignatures;
-use crate::acceptance::released;
 use crate::acceptance::{Accepted, AcceptedFile};
 use crate::grouping;
+use crate::stored::symptoms;
 
 /// The options that a kept scenario lists even if they have their default values, for the reader's
 /// sake.
@@ -102,7 +102,7 @@ impl KeptTest {
     }
 
     fn of_scenario(mut scenario: Scenario, origin: PathBuf) -> KeptTest {
-        let finding = released::upgraded(scenario.finding.take().unwrap_or_default(), &scenario);
+        let finding = symptoms::upgraded(scenario.finding.take().unwrap_or_default(), &scenario);
         KeptTest { scenario, finding, origin, entry: None }
     }
 
@@ -114,15 +114,16 @@ impl KeptTest {
 
     /// The options for running the test on the current binaries. If `description` is given, that
     /// adapter file replaces the recorded one.
-    pub fn spec(&self, description: Option<&Path>) -> anyhow::Result<RunSpec> {
+    pub fn spec(&self, adapter_file: Option<&Path>) -> anyhow::Result<RunSpec> {
         let recorded = RunSpec::with_steps_of(&self.scenario)?;
-        let spec = description
+        let spec = adapter_file
             .into_iter()
             .fold(recorded, |spec, given| spec.system(DEFAULT_SYSTEM).adapter(given));
         let mut spec = moved::followed_from(spec, &self.scenario.options, &self.origin);
-        if let Some(description) = spec.adapter.as_mut().filter(|description| description.exists())
+        if let Some(adapter_file) =
+            spec.adapter.as_mut().filter(|adapter_file| adapter_file.exists())
         {
-            *description = std::path::absolute(&description)?;
+            *adapter_file = std::path::absolute(&adapter_file)?;
         }
         spec.seed = spec.seed.or(Some(0));
         Ok(spec)
@@ -137,7 +138,7 @@ pub(super) fn faults_of(run: &Path) -> Result<Vec<FaultRecord>, recorded_run::Re
 
 /// The path of the adapter file that `given` uses, where `given` is a run folder or the file of a
 /// finding.
-pub fn description_of(given: &Path) -> Option<PathBuf> {
+pub fn adapter_file_of(given: &Path) -> Option<PathBuf> {
     let file = if given.is_dir() { given.join(runner::scenario::FILE) } else { file_of(given) };
     Scenario::read(&file).ok()?.options.get("adapter").map(PathBuf::from)
 }

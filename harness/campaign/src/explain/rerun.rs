@@ -10,7 +10,7 @@ use runner::run::RunSpec;
 use runner::run::prepare::moved;
 use runner::run::prepare::subject::Subject;
 use runner::run::records::{recorded_images, recorded_variables};
-use runner::run::sealed_world::{kept_files, repetition};
+use runner::run::simulation::{kept_files, repetition};
 use serde::{Deserialize, Serialize};
 
 use crate::acceptance::{Accepted, AcceptedFile};
@@ -36,7 +36,7 @@ pub struct RerunOptions {
 }
 
 /// A recorded run that is to be made again.
-pub(crate) struct Rerun {
+pub struct Rerun {
     pub info: RunInfo,
     /// Its options and steps, on the system of `--adapter` if that is given.
     pub spec: RunSpec,
@@ -68,8 +68,8 @@ impl RerunOptions {
         recorded_images::pin(&info);
         // The programs that export images need the machine's libraries. The run reports a missing image.
         let _ = recorded_images::load(&info, |_| true);
-        let description = unchanged(run).ok().and_then(|spec| spec.adapter.clone());
-        kept_files::restore(run, description.as_deref()).map_err(|error| {
+        let adapter_file = unchanged(run).ok().and_then(|spec| spec.adapter.clone());
+        kept_files::restore(run, adapter_file.as_deref()).map_err(|error| {
             let folder = run.join(runner::run::records::KEPT_FILES);
             let hint = "hint: without that folder, the run uses the files of this machine";
             let text = format!("restore {}: {error:#}\n{hint}", folder.display());
@@ -89,7 +89,7 @@ impl RerunOptions {
         }
         spec.adapter
             .iter()
-            .for_each(|description| recorded_variables::warn_of_changes(run, description));
+            .for_each(|adapter_file| recorded_variables::warn_of_changes(run, adapter_file));
         Ok(Rerun { info, jobs: self.jobs_for(&spec), spec, subject })
     }
 
@@ -103,7 +103,7 @@ impl RerunOptions {
             return 1;
         }
         match self.jobs {
-            0 if spec.is_sealed() => cores(),
+            0 if spec.is_simulated() => cores(),
             0 => (cores() / CORES_OF_A_REAL_RUN).max(1),
             given => given.into(),
         }
@@ -112,7 +112,7 @@ impl RerunOptions {
 
 /// The accepted findings that `shrink` and `why` pass over in the run in this folder.
 pub fn accepted(run: &Path) -> Result<Accepted, runner::usage::BadUsage> {
-    AcceptedFile::default().or_beside(kept_test::description_of(run).as_deref()).read()
+    AcceptedFile::default().or_beside(kept_test::adapter_file_of(run).as_deref()).read()
 }
 
 /// The run in this folder, from its own scenario file, with the paths that its files have now.

@@ -34,7 +34,7 @@ pub struct SeedSweep<'a> {
 
 /// How often a scenario failed when it was run with many seeds.
 #[derive(Debug, Default)]
-pub(crate) struct SeedSweepResult {
+pub struct SeedSweepResult {
     pub rate: Rate,
     /// The folder of the first run with the failure.
     pub failed_run: Option<PathBuf>,
@@ -78,7 +78,7 @@ impl SeedSweep<'_> {
         let mut seeds = (0..).map(|number| spec.seed.unwrap_or_default().wrapping_add(number));
         let mut request = || {
             let Some(seed) =
-                seeds.next().filter(|_| ends_by(&spec, spec.is_sealed(), self.deadline))
+                seeds.next().filter(|_| ends_by(&spec, spec.is_simulated(), self.deadline))
             else {
                 return Ok(None);
             };

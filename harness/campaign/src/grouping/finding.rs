@@ -278,7 +278,7 @@ fn best_example<'a>(
             it.run.folder.is_some(),
             !it.primary().signature.may_be_loss(),
             // Only a simulated run repeats exactly, and can be traced.
-            smallest.is_sealed,
+            smallest.is_simulated,
             trigger.is_some_and(|trigger| profile.always_had(&trigger.needs)),
             explanation.map(|it| it.shrink_stage()),
         )

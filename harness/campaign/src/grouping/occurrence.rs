@@ -10,7 +10,7 @@ use crate::outcome::{FailureId, RunFailure, RunOutcome};
 /// The failures of one run that belong to one finding. A run with a crash and a lost write, for
 /// example, has two occurrences.
 #[derive(Debug, Clone)]
-pub(crate) struct Occurrence {
+pub struct Occurrence {
     pub run: Arc<RunOutcome>,
     /// Indexes into [`RunOutcome::failures`]. The first one is the primary failure.
     indexes: Vec<usize>,

@@ -53,7 +53,7 @@ impl AssertionCount {
 }
 
 impl AssertionCounts {
-    pub fn of_run(assertions: &Assertions) -> AssertionCounts {
+    pub(crate) fn of_run(assertions: &Assertions) -> AssertionCounts {
         let counts = assertions.iter().take(ASSERTIONS_MAX).map(|assertion| {
             let count = AssertionCount {
                 location: assertion.location().to_owned(),
@@ -97,7 +97,7 @@ impl AssertionCounts {
     }
 
     /// One line of text with the counts of each assertion. Unreached assertions come first.
-    pub fn lines(&self) -> Vec<String> {
+    pub(crate) fn lines(&self) -> Vec<String> {
         let mut all = Vec::from_iter(&self.0);
         all.sort_by_key(|(_, count)| !count.is_unreached());
         let line = |(name, count): (&String, &AssertionCount)| match count.is_unreached() {
@@ -108,7 +108,7 @@ impl AssertionCounts {
     }
 
     /// For example `3 of 4 reached`. `None` if the system has no assertions.
-    pub fn totals(&self) -> Option<String> {
+    pub(crate) fn totals(&self) -> Option<String> {
         let reached = self.0.values().filter(|count| count.is_reached).count();
         let required = self.0.values().filter(|count| !count.is_optional).count();
         (!self.0.is_empty()).then(|| format!("{reached} of {required} reached"))

@@ -13,7 +13,7 @@ use super::{FailureId, RunOutcome};
 /// are grouped and shown, but never whether a campaign passes.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Explanation {
+pub struct Explanation {
     pub about: FailureId,
     /// Further work records a new explanation with a higher revision, and the highest one applies.
     pub revision: u32,
@@ -36,7 +36,7 @@ pub(crate) struct Explanation {
 /// How far a failed run was reduced. A later variant is a smaller run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum ShrinkStage {
+pub enum ShrinkStage {
     /// Experiments have removed faults, but `shrink` has not run.
     Reduced,
     /// `shrink` ran out of time before it had tried all candidates.

@@ -121,7 +121,9 @@ mod tests {
             "steps": ["3s 5ms for 100ms: kill one, after sync"],
         });
         let trial = GeneratedCase::deserialize(&stored).unwrap();
-        assert!(trial.spec.is_sealed() && trial.spec.rate == 20.0 && trial.spec.steps.len() == 1);
+        assert!(
+            trial.spec.is_simulated() && trial.spec.rate == 20.0 && trial.spec.steps.len() == 1
+        );
         assert!(
             ["keys", "settings"]
                 .iter()

@@ -32,7 +32,7 @@ pub struct RunId(pub u64);
 
 /// Identifies one failure of one run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct FailureId {
+pub struct FailureId {
     pub run: RunId,
     /// The index of the failure in [`RunOutcome::failures`].
     pub index: usize,
@@ -79,12 +79,13 @@ pub struct RunOutcome {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cpu_seconds: Option<f64>,
     /// Whether the run was simulated (`--world sealed`), and so repeats exactly.
-    pub is_sealed: bool,
+    #[serde(rename = "is_sealed")]
+    pub is_simulated: bool,
     /// Whether the run was stopped early because the campaign's budget was used up.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) was_cut_short: bool,
+    pub was_cut_short: bool,
     pub evidence: Evidence,
-    /// The failures of `evidence` with their descriptions, sorted by [`RunFailure::group`].
+    /// The failures of `evidence` with their adapter files, sorted by [`RunFailure::group`].
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub failures: Vec<RunFailure>,
     #[serde(skip_serializing_if = "Observations::is_empty")]
@@ -126,12 +127,12 @@ pub struct RunFailure {
     /// The steps of the checker's proof that `operations` violate the guarantee.
     pub explanation: Vec<String>,
     /// System calls that the simulation refused in this run, and that could have caused the failure.
-    pub(crate) refused_calls: BTreeSet<String>,
+    pub refused_calls: BTreeSet<String>,
     /// The time by which a simulated run had shown the failure. A repetition can stop there.
-    pub(crate) visible_at: Option<Duration>,
+    pub visible_at: Option<Duration>,
     /// The entry under which an earlier release accepted this failure. Those releases stored only
     /// the labels of entries, so their decision cannot be computed again.
-    pub(crate) accepted_as: Option<Label>,
+    pub accepted_as: Option<Label>,
 }
 
 impl RunId {
@@ -182,7 +183,7 @@ impl RunOutcome {
 }
 
 impl RunFailure {
-    /// A failure without any description beyond its signature.
+    /// A failure without any adapter file beyond its signature.
     pub fn of(signature: Signature) -> RunFailure {
         RunFailure { summary: signature.to_string(), signature, ..RunFailure::default() }
     }

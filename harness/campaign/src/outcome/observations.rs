@@ -12,7 +12,7 @@ use super::test_commands::TestCommands;
 /// For example, one run need not reach an assertion, but `--fail-unreached` requires that some run does.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Observations {
+pub struct Observations {
     pub(crate) assertions: AssertionCounts,
     pub(crate) test_commands: TestCommands,
     /// For each limit in the adapter file, whether a run had enough data to check it.

@@ -49,7 +49,7 @@ impl Executions {
 
 impl TestCommands {
     /// Reads the executions of the run in the folder `run`.
-    pub fn of_run(run: &Path) -> TestCommands {
+    pub(crate) fn of_run(run: &Path) -> TestCommands {
         let mut commands = TestCommands::default();
         let mut files: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for execution in report::commands::executions(run) {
@@ -122,7 +122,7 @@ impl TestCommands {
     }
 
     /// One line of text with the counts of each command.
-    pub fn lines(&self) -> Vec<String> {
+    pub(crate) fn lines(&self) -> Vec<String> {
         let line = |(name, counts): (&String, &Executions)| {
             let [succeeded, failed, killed] =
                 [counts.succeeded, counts.failed, counts.killed].map(words::count);

@@ -28,7 +28,7 @@ impl UsualLines {
         self.join(UsualLines { runs: 1, kinds });
     }
 
-    pub fn join(&mut self, other: UsualLines) {
+    pub(crate) fn join(&mut self, other: UsualLines) {
         self.runs += other.runs;
         for (key, runs) in other.kinds {
             if self.kinds.len() < KINDS_MAX || self.kinds.contains_key(&key) {

@@ -22,32 +22,32 @@ const CHARACTERS_MAX: usize = 600;
 pub(crate) struct JobSummary(String);
 
 impl JobSummary {
-    pub fn new(title: &str) -> JobSummary {
+    pub(crate) fn new(title: &str) -> JobSummary {
         JobSummary(format!("## {}\n\n", escaped(title)))
     }
 
-    pub fn paragraph(&mut self, text: &str) {
+    pub(crate) fn paragraph(&mut self, text: &str) {
         self.0 += &format!("{}\n\n", escaped(text));
     }
 
-    pub fn heading(&mut self, text: &str) {
+    pub(crate) fn heading(&mut self, text: &str) {
         self.0 += &format!("### {}\n\n", escaped(text));
     }
 
     /// Adds `text` as an indented code block, which must follow a paragraph or a heading.
-    pub fn code(&mut self, text: &str) {
+    pub(crate) fn code(&mut self, text: &str) {
         self.0 += &block(&output::printable(text.trim_end()));
     }
 
     /// Adds a table. The caller must have converted the cells to Markdown, for example with
     /// [`escaped`].
-    pub fn table<const N: usize>(&mut self, head: [&str; N], rows: &[[String; N]]) {
+    pub(crate) fn table<const N: usize>(&mut self, head: [&str; N], rows: &[[String; N]]) {
         self.0 += &format!("| {} |\n|{}\n", head.join(" | "), "---|".repeat(N));
         self.lines(rows.iter().map(|row| format!("| {} |\n", row.join(" | "))));
     }
 
     /// Adds a heading and a bullet list of `lines`. Adds nothing if `lines` is empty.
-    pub fn list(&mut self, heading: &str, lines: &[impl AsRef<str>]) {
+    pub(crate) fn list(&mut self, heading: &str, lines: &[impl AsRef<str>]) {
         if !lines.is_empty() {
             self.0 += &format!("### {heading} ({})\n\n", lines.len());
             self.lines(lines.iter().map(|line| format!("- {}\n", escaped(line.as_ref()))));
@@ -63,7 +63,7 @@ impl JobSummary {
         }
     }
 
-    pub fn text(&self) -> &str {
+    pub(crate) fn text(&self) -> &str {
         &self.0
     }
 
@@ -95,7 +95,7 @@ fn block(text: &str) -> String {
 ///
 /// URLs become autolinks (`<https://...>`) instead of being escaped, because GitHub would include
 /// the backslashes in the link.
-pub fn escaped(text: &str) -> String {
+pub(crate) fn escaped(text: &str) -> String {
     let text = words::shorten(text.trim(), CHARACTERS_MAX);
     let mut rest = &text[..];
     let mut line = String::new();

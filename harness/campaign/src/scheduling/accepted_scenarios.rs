@@ -52,7 +52,7 @@ impl Driver<'_> {
         // `near` would let a fault fire at a similar event, which does not test this bug.
         spec.near = None;
         spec.world = target.world.unwrap_or(spec.world);
-        if !spec.is_sealed() {
+        if !spec.is_simulated() {
             for step in spec.steps.iter_mut().filter(|step| step.is_at_event()) {
                 *step = BegunStep { time: step.at, step: step.clone() }.timed();
             }
@@ -73,7 +73,7 @@ impl Driver<'_> {
             let slot = format!("accepted-{}-{}", position + 1, runner::run::spec::random_seed());
             let written = through_scenario(&spec, String::new(), &root.join(RUNS).join(&slot))?;
             let job = Job {
-                is_short: spec.is_sealed(),
+                is_short: spec.is_simulated(),
                 ..Job::new(&format!("the scenario of {}", entry.issue), written, seed, slot)
             };
             if let Some(ended) = execute_one(self.runs, root, job)? {

@@ -65,7 +65,7 @@ pub(crate) struct Driver<'a> {
 
 impl<'a> Driver<'a> {
     /// Continues `campaign` in the folder `root`. `announce` prints the news about findings.
-    pub fn new(
+    pub(crate) fn new(
         runs: &'a ChildRuns,
         root: &Path,
         campaign: Campaign,
@@ -94,18 +94,22 @@ impl<'a> Driver<'a> {
     }
 
     /// The result of all runs so far.
-    pub fn evaluation(&mut self) -> &Evaluation {
+    pub(crate) fn evaluation(&mut self) -> &Evaluation {
         self.recorder.evaluate();
         &self.recorder.evaluation
     }
 
     /// Records runs that the caller has executed itself, such as preflight runs.
-    pub fn record(&mut self, outcomes: Vec<RunOutcome>) {
+    pub(crate) fn record(&mut self, outcomes: Vec<RunOutcome>) {
         outcomes.into_iter().for_each(|outcome| drop(self.recorder.record(outcome)));
     }
 
     /// Executes the runs of `source` until it has no more, or the deadline of `limits` has passed.
-    pub fn run(&mut self, source: &mut dyn RunSource, limits: JobLimits) -> anyhow::Result<()> {
+    pub(crate) fn run(
+        &mut self,
+        source: &mut dyn RunSource,
+        limits: JobLimits,
+    ) -> anyhow::Result<()> {
         self.grace = limits.grace.unwrap_or(GRACE);
         self.recorder.clock.get_or_insert_with(Instant::now);
         self.execute(source, limits, |source, evaluation, follow_ups| {
@@ -152,7 +156,7 @@ impl<'a> Driver<'a> {
     /// Checks suspected findings with real processes, isolates triggers, and then shrinks and traces
     /// the findings, all within `budget`. The experiments get three quarters of the budget, or the time
     /// `left_over` from the search if that is more.
-    pub fn explain(
+    pub(crate) fn explain(
         &mut self,
         source: &mut dyn RunSource,
         budget: Duration,
@@ -180,7 +184,7 @@ impl<'a> Driver<'a> {
     }
 
     /// Writes the pages of the findings, and lets `source` write its files.
-    pub fn save(&mut self, source: &mut dyn RunSource) -> anyhow::Result<()> {
+    pub(crate) fn save(&mut self, source: &mut dyn RunSource) -> anyhow::Result<()> {
         self.write_finding_pages(&|trace| source.rare_calls(trace))?;
         self.save_with(|campaign, evaluation| source.save(campaign, evaluation))
     }
@@ -211,7 +215,7 @@ impl<'a> Driver<'a> {
     }
 
     /// Returns the campaign with all recorded runs.
-    pub fn finish(mut self) -> Campaign {
+    pub(crate) fn finish(mut self) -> Campaign {
         self.note_full_disk();
         self.recorder.campaign
     }

@@ -30,7 +30,7 @@ struct ExplanationPass {
     /// The fraction of the remaining time that the pass may take for all findings together.
     share: f64,
     /// Minimum time in which the pass achieves anything for a simulated run.
-    sealed_min: Duration,
+    simulated_min: Duration,
     /// Minimum time in which the pass achieves anything for a real run.
     real_min: Duration,
     is_due: fn(&Driver<'_>, &Finding) -> bool,
@@ -41,7 +41,7 @@ struct ExplanationPass {
 const SHRINKING: ExplanationPass = ExplanationPass {
     activity: "shrinking",
     share: 0.6,
-    sealed_min: Duration::from_secs(5),
+    simulated_min: Duration::from_secs(5),
     real_min: Duration::from_secs(120),
     is_due: |_, finding| finding.explanation.shrink_stage() < Some(ShrinkStage::Shrunk),
     work: |driver, finding, time| driver.shrink(finding, time),
@@ -54,7 +54,7 @@ const PASSES: [ExplanationPass; 5] = [
     ExplanationPass {
         activity: "tracing",
         share: 1.0,
-        sealed_min: Duration::from_secs(2),
+        simulated_min: Duration::from_secs(2),
         real_min: Duration::MAX,
         is_due: |driver, finding| Trace::read(&driver.smallest_run(finding)).is_none(),
         work: |driver, finding, _| {
@@ -72,7 +72,7 @@ const PASSES: [ExplanationPass; 5] = [
     ExplanationPass {
         activity: "collecting diagnostics for",
         share: 1.0,
-        sealed_min: Duration::from_secs(15),
+        simulated_min: Duration::from_secs(15),
         real_min: Duration::MAX,
         is_due: |driver, finding| !driver.smallest_run(finding).join("why.txt").exists(),
         work: |driver, finding, time| driver.why(finding, time),
@@ -93,7 +93,7 @@ impl Driver<'_> {
         for pass in &PASSES {
             let end = Instant::now() + left(deadline).mul_f64(pass.share);
             let minimum = |finding: &Finding| {
-                if finding.smallest.run.is_sealed { pass.sealed_min } else { pass.real_min }
+                if finding.smallest.run.is_simulated { pass.simulated_min } else { pass.real_min }
             };
             let findings = (1..).zip(self.recorder.evaluation.findings.clone());
             let due = Vec::from_iter(findings.filter(|(_, it)| {

@@ -94,12 +94,16 @@ impl FollowUps {
     }
 
     /// The next real-world check or experiment, if one is due and can end before its deadline.
-    pub fn next(&mut self, evaluation: &Evaluation, deadlines: Deadlines) -> Option<PlannedRun> {
+    pub(crate) fn next(
+        &mut self,
+        evaluation: &Evaluation,
+        deadlines: Deadlines,
+    ) -> Option<PlannedRun> {
         let is_idle = |finding: &&Finding| {
             self.running.values().all(|(about, _)| *about != finding.example.id())
         };
         let idle = || evaluation.findings.iter().filter(is_idle);
-        let fits = |spec: &RunSpec, deadline| ends_by(spec, spec.is_sealed(), deadline);
+        let fits = |spec: &RunSpec, deadline| ends_by(spec, spec.is_simulated(), deadline);
         let check = idle().find_map(|finding| {
             let deadline = if finding.is_suspected {
                 deadlines.real_world_checks
@@ -151,7 +155,7 @@ impl FollowUps {
             RunPurpose::RealWorldCheck(about)
         };
         self.running.insert(name, (about, experiment));
-        Some(PlannedRun::new(Job { is_short: spec.is_sealed(), ..job }, purpose))
+        Some(PlannedRun::new(Job { is_short: spec.is_simulated(), ..job }, purpose))
     }
 
     fn real_world_check(&self, finding: &Finding) -> Option<RunSpec> {
@@ -176,8 +180,8 @@ impl FollowUps {
         let is_due = |(_, finding): &(usize, &Finding)| {
             let run = &finding.example.run;
             // A real run that was shrunk to a simulated one is already known to be reproducible.
-            let needed = if finding.smallest.run.is_sealed {
-                u32::from(run.is_sealed)
+            let needed = if finding.smallest.run.is_simulated {
+                u32::from(run.is_simulated)
             } else {
                 CONFIRMATIONS
             };

@@ -120,7 +120,7 @@ pub(crate) struct RunFeedback<'a> {
 }
 
 impl PlannedRun {
-    pub fn new(job: Job, purpose: RunPurpose) -> PlannedRun {
+    pub(crate) fn new(job: Job, purpose: RunPurpose) -> PlannedRun {
         PlannedRun { job, plan: RunPlan { purpose, ..RunPlan::default() } }
     }
 }

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use record::{EVENT, FaultRecord};
 use report::assertions::Assertions;
-use report::results::{DESCRIPTION, LIMITS};
+use report::results::{ADAPTER_FILE, LIMITS};
 use report::{recorded_run, terminal};
 use runner::failure::{
     AGREEMENT, ASSERTIONS, COMMANDS, DURABILITY, Evidence, Failure, FaultEffects, HARNESS,
     RECOVERY, START, Signature, TERMS, USAGE, is_limit, title,
 };
 use runner::run::command_line;
-use runner::run::sealed_world::repetition;
+use runner::run::simulation::repetition;
 use runner::run::{RunSpec, combined, detection};
 use workloads::checker::{Verdict, checker};
 
@@ -52,7 +52,7 @@ pub(crate) fn read_outcome(root: &Path, plan: RunPlan, run: &FinishedRun<'_>) ->
     let mut outcome = RunOutcome {
         id: plan.id.unwrap_or_else(RunId::random),
         seed: run.spec.seed.unwrap_or_default(),
-        is_sealed: run.spec.is_sealed(),
+        is_simulated: run.spec.is_simulated(),
         was_cut_short: run.was_cut_short,
         failures: read_failures(folder, &evidence, &plan.purpose),
         observations,
@@ -98,7 +98,7 @@ pub(super) fn read_smaller_run(
     Some(RunOutcome {
         id: RunId::random(),
         seed: recorded_run::info(&folder).map_or(0, |info| info.seed),
-        is_sealed: repetition::ended(&folder).is_some(),
+        is_simulated: repetition::ended(&folder).is_some(),
         failures: vec![describe(
             &folder,
             &failure,
@@ -221,7 +221,9 @@ fn read_observations(folder: &Path) -> Observations {
 /// For each limit in the adapter file, whether the run in `folder` has decided it.
 fn checked_limits(folder: &Path) -> BTreeMap<String, bool> {
     let Ok(info) = recorded_run::info(folder) else { return BTreeMap::new() };
-    let Some(limits) = info.options[DESCRIPTION][LIMITS].as_array() else { return BTreeMap::new() };
+    let Some(limits) = info.options[ADAPTER_FILE][LIMITS].as_array() else {
+        return BTreeMap::new();
+    };
     let checks = recorded_run::results(folder).map(|it| it.checks).unwrap_or_default();
     let decided = Vec::from_iter(checks.iter().filter(|it| it.verdict != Verdict::Unknown));
     let has_check =
@@ -247,7 +249,7 @@ mod tests {
     fn a_limit_without_a_check_is_recorded_as_unchecked() {
         let folder = tempfile::tempdir().unwrap();
         let mut info = report::fixtures::run(&[]);
-        info.options[DESCRIPTION][LIMITS] = ["failover under 5s"].into();
+        info.options[ADAPTER_FILE][LIMITS] = ["failover under 5s"].into();
         report::files::write_run(folder.path(), &info).unwrap();
         assert_eq!(checked_limits(folder.path()), [("failover under 5s".to_owned(), false)].into());
     }

@@ -116,9 +116,10 @@ impl Recorder {
             let had = new.possible_causes();
             let is_milder = kept.iter().all(|it| !had.meet_faults(&it.possible_causes().faults));
             // A simulated run is the better example, because it repeats exactly.
-            let is_first_sealed = new.run.is_sealed && kept.iter().all(|it| !it.run.is_sealed);
+            let is_first_simulated =
+                new.run.is_simulated && kept.iter().all(|it| !it.run.is_simulated);
             kept.len() < KEPT_RUNS
-                || is_first_sealed
+                || is_first_simulated
                 || is_milder && kept.len() < KEPT_MILDER_RUNS_MAX
         })
     }

@@ -132,7 +132,8 @@ impl Driver<'_> {
             }
             // The files of a simulated run do not show all its failures, and a search never makes a run twice.
             let Job { spec, seed, slot, .. } = &ended.job;
-            if ended.run.interrupted && spec.is_sealed() && plan.purpose == RunPurpose::Generated {
+            if ended.run.interrupted && spec.is_simulated() && plan.purpose == RunPurpose::Generated
+            {
                 let slot = format!("{slot}-again-{}", runner::run::spec::random_seed());
                 let spec = through_scenario(spec, String::new(), &root.join(RUNS).join(&slot))?;
                 let job = Job { is_short: true, ..Job::new(&slot, spec, *seed, slot.clone()) };

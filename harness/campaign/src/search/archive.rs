@@ -13,13 +13,13 @@ use crate::executor::exported;
 use crate::executor::folder::{CampaignFolder, CampaignFolders};
 
 /// A search in its folder.
-pub(super) struct StoredSearch {
-    pub(super) night: CampaignFolder,
-    pub(super) state: State,
+pub struct StoredSearch {
+    pub night: CampaignFolder,
+    pub state: State,
 }
 
 /// The searches among these nights. A state that cannot be read gives a warning.
-pub(super) fn searches(
+pub fn searches(
     nights: impl IntoIterator<Item = CampaignFolder>,
 ) -> impl Iterator<Item = StoredSearch> {
     nights.into_iter().filter_map(|night| {

@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 
 use platform::output;
 use report::recorded_run::RecordedRun;
+use runner::run::RunSpec;
 use runner::run::prepare::subject::Subject;
-use runner::run::{RunSpec, sealed_world};
+use runner::run::spec::observation;
 use runner::scenario::{Identity, Step};
 
 use super::corpus::Corpus;
@@ -47,7 +48,7 @@ pub struct Confirmed {
     pub failed_runs: Vec<FailedRun>,
 }
 
-pub(crate) struct FailedRun {
+pub struct FailedRun {
     pub answer: OracleAnswer,
     pub folder: PathBuf,
 }
@@ -115,7 +116,7 @@ impl Confirmer<'_> {
             self.next_seed = seed.wrapping_add(1);
             let name = format!("scenario-{seed}");
             return Some(Job {
-                is_short: self.scenario.is_sealed(),
+                is_short: self.scenario.is_simulated(),
                 ..Job::new(&name, self.scenario.clone(), seed, name.clone())
             });
         }
@@ -165,7 +166,7 @@ impl Confirmer<'_> {
                 Vec::new(),
                 false,
             );
-            let observed = sealed_world::observed(folder).ok();
+            let observed = observation::observed(folder).ok();
             self.corpus.learn_faults(
                 &started,
                 &read,

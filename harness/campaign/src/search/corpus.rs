@@ -11,8 +11,8 @@ use rand_chacha::ChaCha8Rng;
 use report::recorded_run::RecordedRun;
 use runner::failure::Failure;
 use runner::scenario::BegunStep;
-use sealed::events::Observed;
 use serde::{Deserialize, Serialize};
+use tracer::events::Observed;
 
 use super::chain::Survey;
 use super::chain::faults::{self, Choice};

@@ -57,7 +57,7 @@ pub(super) const HEAVY_LOAD: &str = "heavy";
 #[derive(Debug, Clone, Copy)]
 struct Size {
     length: Duration,
-    /// On three nodes. A sealed operation takes about 3 ms of CPU time, and a real operation half of that.
+    /// On three nodes. A simulated operation takes about 3 ms of CPU time, and a real operation half of that.
     operations: f64,
     is_heavy: bool,
 }
@@ -166,7 +166,7 @@ impl<'a> Draw<'a> {
         let sizes = match purpose {
             Purpose::OneKind(_) => vec![SHORT.offer(1.0)],
             _ if self.has_costly_clients() => vec![SHORT.offer(1.0)],
-            // Client programs make a heavy load cost about as much as in a sealed run.
+            // Client programs make a heavy load cost about as much as in a simulated run.
             _ if world == World::Real && space.has_client_program() => {
                 vec![LIGHT.offer(3.0), REAL.offer(1.0)]
             }
@@ -244,7 +244,7 @@ impl<'a> Draw<'a> {
     /// Whether each client is a process that takes long to start. Runs then have as few clients as
     /// possible, because otherwise their starts would take most of the budget.
     fn has_costly_clients(&self) -> bool {
-        self.plan.space.description.has_process_per_client() && self.corpus.measured.is_costly()
+        self.plan.space.adapter_file.has_process_per_client() && self.corpus.measured.is_costly()
     }
 
     /// Takes the faults out of `usable` whose turn has not come yet.
@@ -276,11 +276,11 @@ impl<'a> Draw<'a> {
         has_windows.then_some(&self.corpus.sites)
     }
 
-    /// About half of the sealed runs without a storm aim at injection points, and a fifth at nodes that catch up.
+    /// About half of the simulated runs without a storm aim at injection points, and a fifth at nodes that catch up.
     fn purpose(&self, rng: &mut ChaCha8Rng) -> Purpose<'a> {
         let corpus = self.corpus;
         let outage = Duration::from_secs(OUTAGES[corpus.outages as usize % OUTAGES.len()]);
-        let measures_failover = self.plan.space.description.has_failover()
+        let measures_failover = self.plan.space.adapter_file.has_failover()
             && corpus.measured.lacks_failover()
             && corpus.outages < 2;
         let is_outage_due =
@@ -343,7 +343,7 @@ impl<'a> Draw<'a> {
                 _ if self.has_costly_clients() => 1,
                 // Only the clients of a single workload are few enough to have spares.
                 Purpose::Broad | Purpose::Storm(_)
-                    if space.description.has_process_per_client() && rng.random_ratio(1, 5) =>
+                    if space.adapter_file.has_process_per_client() && rng.random_ratio(1, 5) =>
                 {
                     1
                 }
@@ -362,7 +362,7 @@ impl<'a> Draw<'a> {
             .extend(matches!(purpose, Purpose::CatchUp).then(|| Choice::CatchUp.switch()));
         let mut spec = wanted.choose(RunSpec::default().world(world).faults("none"), chooser, rng);
         // More keys mean more clients on the node that catches up, but processes are costly.
-        let has_few_clients = match space.description.has_process_per_client() {
+        let has_few_clients = match space.adapter_file.has_process_per_client() {
             true => rng.random_ratio(7, 8) || self.has_costly_clients(),
             false => rng.random_ratio(1, 3) && !matches!(purpose, Purpose::CatchUp),
         };
@@ -370,7 +370,7 @@ impl<'a> Draw<'a> {
         spec.vary_load = rng.random_ratio(1, 3)
             && plan.has(Technique::Workloads)
             && !matches!(purpose, Purpose::OneKind(_) | Purpose::Survey(_) | Purpose::Verdict);
-        let local_reads = &space.description.hunt().local_reads;
+        let local_reads = &space.adapter_file.hunt().local_reads;
         if combined::parts(&spec.workload).any(|part| local_reads.iter().any(|name| name == part)) {
             spec.read_mode = ReadMode::Local;
         }
@@ -402,10 +402,11 @@ impl<'a> Draw<'a> {
         let space = &self.plan.space;
         let workloads = load::workloads_of(space, spec);
         let count = workloads.len().max(1) as f64;
-        spec.bursts = !size.is_heavy && spec.is_sealed() && self.plan.has(Technique::Workloads);
+        spec.bursts = !size.is_heavy && spec.is_simulated() && self.plan.has(Technique::Workloads);
         let clients = workloads.iter().map(|workload| workload.clients_per_key).sum::<usize>()
             * usize::from(spec.keys);
-        let has_many = space.description.has_process_per_client() && clients > SPARED_PROCESSES_MAX;
+        let has_many =
+            space.adapter_file.has_process_per_client() && clients > SPARED_PROCESSES_MAX;
         if has_many || self.has_costly_clients() {
             spec.spares = SpareClients::None;
             if !space.names("operation-timeout") && !space.names("recovery-limit") {

@@ -46,7 +46,7 @@ pub(super) fn search(
     driver.save(&mut hunt)?;
     hunt.state.campaign = driver.finish();
     if !hunt.budget.search.is_zero() {
-        // The search may have given up the sealed world, and with it some faults.
+        // The search may have given up the simulation, and with it some faults.
         preflight::fit_to(
             setting.machine,
             &mut hunt.search.plan,
@@ -93,7 +93,7 @@ fn run_phases(
         grace: Some(budget.grace),
         reruns: 0,
     };
-    super::simulated::beside(hunt, setting.origin.as_deref(), |hunt| driver.run(hunt, limits))?;
+    super::exploration::beside(hunt, setting.origin.as_deref(), |hunt| driver.run(hunt, limits))?;
     driver.record(hunt.take_own_outcomes());
     hunt.status = None;
     status::clear();

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use report::trace::{Row, Trace};
-use sealed::events::Observed;
-use sealed::functions;
 use serde::{Deserialize, Serialize};
+use tracer::events::Observed;
+use tracer::functions;
 
 use crate::executor::maps::join_maps;
 
@@ -14,7 +14,7 @@ use crate::executor::maps::join_maps;
 const ORDINARY_SHARE: f64 = 0.7;
 const ORDINARY_RUNS_MIN: u32 = 2;
 
-/// The functions that sealed runs have called, by their ids.
+/// The functions that simulated runs have called, by their ids.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct FunctionCoverage {
@@ -142,7 +142,7 @@ impl FunctionCoverage {
     /// The calls in a trace that few runs have made, each with the number of those runs.
     pub(super) fn rare_calls(&self, trace: &Trace) -> Vec<Row> {
         let counted =
-            trace.calls.iter().map(|call| (self.count(sealed::functions::id(&call.text)), call));
+            trace.calls.iter().map(|call| (self.count(tracer::functions::id(&call.text)), call));
         let mut rare: Vec<_> = counted
             .filter(|(count, _)| f64::from(*count) <= RARE_SHARE * f64::from(self.runs))
             .collect();
@@ -159,7 +159,7 @@ impl FunctionCoverage {
 
 #[cfg(test)]
 pub(super) mod tests {
-    use sealed::events::Call;
+    use tracer::events::Call;
 
     use super::*;
 

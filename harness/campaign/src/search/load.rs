@@ -77,7 +77,7 @@ impl Wanted<'_> {
         chooser: &mut Chooser<'_>,
         rng: &mut ChaCha8Rng,
     ) -> RunSpec {
-        let mut open = self.space.description.offered_workloads();
+        let mut open = self.space.adapter_file.offered_workloads();
         open.retain(|workload| self.space.workloads.contains(&workload.name));
         prefer(&mut open, |workload| {
             self.count_max == 1 && self.needed.contains(&workload.name)
@@ -97,7 +97,7 @@ impl Wanted<'_> {
                 let names =
                     Vec::from_iter(chosen.iter().chain([other]).map(|workload| workload.name));
                 feature(other) != feature(next)
-                    && combined::can_combine(&self.space.description, &names)
+                    && combined::can_combine(&self.space.adapter_file, &names)
             });
         }
         let names = Vec::from_iter(chosen.iter().map(|workload| workload.name));
@@ -172,7 +172,7 @@ impl Wanted<'_> {
             for name in spare.filter(|name| !chooser.allows(&operation(workload, name))) {
                 without.push(name);
                 if workloads.iter().any(|other| {
-                    without_operations(&self.space.description, other, Some(&without.join(",")))
+                    without_operations(&self.space.adapter_file, other, Some(&without.join(",")))
                         .is_err()
                 }) {
                     without.pop();
@@ -193,7 +193,7 @@ fn prefer<T>(items: &mut Vec<T>, is_preferred: impl Fn(&T) -> bool) {
 }
 
 pub(super) fn workloads_of(space: &Space, spec: &RunSpec) -> Vec<&'static Workload> {
-    let mut workloads = space.description.offered_workloads();
+    let mut workloads = space.adapter_file.offered_workloads();
     workloads.retain(|workload| combined::parts(&spec.workload).any(|name| name == workload.name));
     workloads
 }

@@ -64,7 +64,8 @@ pub(super) struct Measured {
     /// Seconds until a real cluster served.
     starts: Samples,
     /// The same in virtual time.
-    sealed_starts: Samples,
+    #[serde(rename = "sealed_starts")]
+    simulated_starts: Samples,
     /// Seconds from the loss of the leader until another node led.
     failovers: Samples,
     /// The same after a kill, which the other nodes may notice at once.
@@ -78,7 +79,8 @@ pub(super) struct Measured {
     latencies: Samples,
     /// Operations per second before the first fault, in the runs whose clients were mostly busy.
     capacities: Samples,
-    sealed_capacities: Samples,
+    #[serde(rename = "sealed_capacities")]
+    simulated_capacities: Samples,
     /// The cores that a real run used.
     cores: Samples,
     /// The CPU time of the first preflight run, which is mostly that of starting programs.
@@ -105,9 +107,9 @@ fn saturated_rate(events: &[Event]) -> Option<f64> {
 
 impl Measured {
     pub(super) fn add_start(&mut self, run: &ChildRun, spec: &RunSpec) {
-        if spec.is_sealed() {
+        if spec.is_simulated() {
             if let Some(serving) = run.results.as_ref().and_then(|results| results.facts.began_at) {
-                self.sealed_starts.add(serving.saturating_sub(sealed::WALL_START) as f64 / 1e9);
+                self.simulated_starts.add(serving.saturating_sub(tracer::WALL_START) as f64 / 1e9);
             }
         } else if let Some(start) = run.start_of_cluster() {
             self.starts.add(start.as_secs_f64());
@@ -131,14 +133,15 @@ impl Measured {
         if let Some(latency) = Samples(latencies.collect()).median() {
             self.latencies.add(latency);
         }
-        let is_sealed = run.info.options["world"] == "sealed";
-        let samples = if is_sealed { &mut self.sealed_capacities } else { &mut self.capacities };
+        let is_simulated = run.info.options["world"] == "sealed";
+        let samples =
+            if is_simulated { &mut self.simulated_capacities } else { &mut self.capacities };
         saturated_rate(&run.events[..calm]).into_iter().for_each(|rate| samples.add(rate));
     }
 
     /// The operations per second that the system can serve; none if no run has come close to that.
     pub(super) fn capacity(&self, world: World) -> Option<f64> {
-        if world == World::Sealed { &self.sealed_capacities } else { &self.capacities }.median()
+        if world == World::Sealed { &self.simulated_capacities } else { &self.capacities }.median()
     }
 
     /// Only a fault that hit the leader and nothing else tells the time of a failover.
@@ -232,7 +235,7 @@ impl Measured {
     }
 
     pub(super) fn start(&self) -> Duration {
-        self.starts.or(&self.sealed_starts).time().unwrap_or_default()
+        self.starts.or(&self.simulated_starts).time().unwrap_or_default()
     }
 
     /// Whether a longer outage of the leader may still show a first failover.
@@ -286,7 +289,7 @@ impl Measured {
             Some(format!("{name} {}", words::duration((samples.median()? * 1e9) as u64)))
         };
         let parts = [
-            part("start", self.starts.or(&self.sealed_starts)),
+            part("start", self.starts.or(&self.simulated_starts)),
             part("failover", self.failovers.or(&self.failovers_after_kills)),
             part("operation", &self.latencies),
         ];

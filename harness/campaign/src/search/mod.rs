@@ -7,7 +7,7 @@
 //! simulated clusters of the store, one after the other ─────> `scheduling` <──────────────────┘
 //! ```
 //!
-//! The description of the system gives all choices (`space`); no name of a system matters.
+//! The adapter file of the system gives all choices (`space`); no name of a system matters.
 //! A run is a set of `switches`, its times follow from what earlier runs have `measured`, and
 //! `untried` says what no run has had.
 //! `source` hands the runs to `scheduling` and learns from them,
@@ -26,25 +26,25 @@ mod function_coverage;
 mod hunted;
 
 pub mod confirm;
+pub mod exploration;
 mod load;
 mod measured;
 pub mod merge;
 mod page;
 mod places;
-mod plan;
+pub mod plan;
 mod preflight;
 mod scope;
-mod simulated;
 mod sites;
-mod source;
+pub mod source;
 mod space;
 mod spec;
 mod start;
 mod state;
 mod status;
-mod steering;
+pub mod steering;
 mod storms;
-mod strategy;
+pub mod strategy;
 mod summary;
 mod switches;
 mod trial;

@@ -1,6 +1,6 @@
-//! Divides the machine between real and sealed runs. Pure.
+//! Divides the machine between real and simulated runs. Pure.
 //!
-//! A sealed run keeps a core busy. A real run mostly waits, so several real runs share a core, as far
+//! A simulated run keeps a core busy. A real run mostly waits, so several real runs share a core, as far
 //! as their measured use allows.
 
 use std::time::Duration;
@@ -13,9 +13,9 @@ use super::measured::Measured;
 const REAL_RUNS_PER_CORE: usize = 4;
 /// The part of their cores that real runs may use on average. The rest is for their peaks.
 const UTILISATION: f64 = 0.8;
-/// With one run at a time, sealed runs get so many times the time of real runs. For a costly
+/// With one run at a time, simulated runs get so many times the time of real runs. For a costly
 /// system it is the other way round, because its simulation is no faster than real time.
-const SEALED_TIME_FACTOR: u32 = 2;
+const SIMULATED_TIME_FACTOR: u32 = 2;
 
 /// The limit of concurrent runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,9 +36,9 @@ pub(super) struct Usage {
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Occupancy {
     pub(super) real: Usage,
-    pub(super) sealed: Usage,
-    /// Whether the simulation takes the place of a sealed run.
-    pub(super) simulates: bool,
+    pub(super) simulated: Usage,
+    /// Whether the simulation takes the place of a simulated run.
+    pub(super) explores: bool,
     /// Time since the latest start of a real run.
     pub(super) since_real_start: Duration,
 }
@@ -65,25 +65,27 @@ impl Places {
         now: Occupancy,
         measured: &Measured,
     ) -> Option<World> {
-        let Occupancy { real, sealed, simulates, since_real_start } = now;
+        let Occupancy { real, simulated, explores, since_real_start } = now;
         let cores = match self {
             Places::Cores(cores) => cores,
             Places::Jobs(jobs) => {
                 let is_real = match jobs {
-                    1 if measured.is_costly() => real.spent < sealed.spent * SEALED_TIME_FACTOR,
-                    1 => real.spent * SEALED_TIME_FACTOR < sealed.spent,
-                    _ => sealed.running > 0 && real.running < jobs / 2,
+                    1 if measured.is_costly() => {
+                        real.spent < simulated.spent * SIMULATED_TIME_FACTOR
+                    }
+                    1 => real.spent * SIMULATED_TIME_FACTOR < simulated.spent,
+                    _ => simulated.running > 0 && real.running < jobs / 2,
                 };
                 return only.or(Some(if is_real { World::Real } else { World::Sealed }));
             }
         };
-        // A slow system may keep its sealed runs busy for minutes, which must not starve the real runs.
-        let sealed_cores = if only.is_none() && sealed.spent.is_zero() {
+        // A slow system may keep its simulated runs busy for minutes, which must not starve the real runs.
+        let simulated_cores = if only.is_none() && simulated.spent.is_zero() {
             cores / 2
         } else {
-            cores - usize::from(simulates)
+            cores - usize::from(explores)
         };
-        if only != Some(World::Real) && sealed.running < sealed_cores.max(1) {
+        if only != Some(World::Real) && simulated.running < simulated_cores.max(1) {
             return Some(World::Sealed);
         }
         let own_cores = cores as f64 * if only.is_some() { UTILISATION } else { 0.5 };
@@ -91,7 +93,7 @@ impl Places {
         // A start takes the most CPU time, so further runs do not start together.
         let has_room = real.running < fitting.min(cores * REAL_RUNS_PER_CORE)
             && since_real_start >= measured.start() / 2;
-        // Beside sealed runs, costly real runs would only hold each other up.
+        // Beside simulated runs, costly real runs would only hold each other up.
         let least = if only.is_some() { cores } else { cores.div_ceil(2) };
         (only != Some(World::Sealed) && (real.running < least || has_room)).then_some(World::Real)
     }

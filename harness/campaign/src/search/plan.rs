@@ -102,9 +102,9 @@ impl Plan {
     }
 
     /// Whether simulated clusters are searched beside the runs.
-    pub(super) fn simulates(&self) -> bool {
-        super::simulated::EXPLORER.get().is_some()
-            && self.space.description.hunt().simulation
+    pub(super) fn explores(&self) -> bool {
+        super::exploration::EXPLORER.get().is_some()
+            && self.space.adapter_file.hunt().simulation
             && !self.space.is_narrowed
             && self.world != Some(World::Sealed)
     }

@@ -1,6 +1,6 @@
 //! Short runs without faults that precede the search of a user's system.
 //!
-//! A system that does not start, or does not work in a sealed world, would otherwise fail in every
+//! A system that does not start, or does not work in a simulation, would otherwise fail in every
 //! run, and its failures there would look like findings.
 
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use report::exit_code::Exit;
 use runner::failure::{CRASH, Evidence, FaultEffects, RECOVERY, SPIN};
 use runner::run::nodes::cluster::{REPORT_INTERVAL, WAITING};
 use runner::run::prepare::fit::refusal;
-use runner::run::sealed_world::repetition;
+use runner::run::simulation::repetition;
 use runner::run::spec::SpareClients;
 use runner::run::spec::random_seed;
 use runner::run::{RunSpec, World};
@@ -34,12 +34,12 @@ use crate::outcome::{GeneratedCase, RunOutcome, RunPurpose};
 use crate::scheduling::{FinishedRun, RunPlan, dismiss, note_start, read_outcome};
 
 const TIME_LIMIT: Duration = Duration::from_secs(2);
-/// Operations per second, unless the description has rates.
+/// Operations per second, unless the adapter file has rates.
 const RATE: f64 = 40.0;
-/// Real time after which the sealed run is killed, if the search can do without that world.
-const SEALED_TIMEOUT: Duration = Duration::from_secs(40);
+/// Real time after which the simulated run is killed, if the search can do without that world.
+const SIMULATED_TIMEOUT: Duration = Duration::from_secs(40);
 /// It also gets so many times the real start, because all its processes share one core.
-const SEALED_SLOWDOWN: u32 = 10;
+const SIMULATED_SLOWDOWN: u32 = 10;
 /// Number of lines of stderr that explain a run without results.
 const STDERR_LINES: usize = 12;
 
@@ -70,10 +70,10 @@ pub(super) fn check(plan: &Plan) -> Result<(), BadUsage> {
 /// Takes out of the plan what the machine cannot do, and notes the parts that no run can test then.
 /// Returns whether any run can be made.
 pub(super) fn fit_to(machine: &Machine, plan: &mut Plan, untested: &mut Untested) -> bool {
-    let [real, sealed] = [World::Real, World::Sealed]
+    let [real, simulated] = [World::Real, World::Sealed]
         .map(|world| spec(plan, &trial(plan, plan.space.workloads[0], world)));
-    let system = plan.space.description.clone();
-    for (tried, other) in [(&sealed, World::Real), (&real, World::Sealed)] {
+    let system = plan.space.adapter_file.clone();
+    for (tried, other) in [(&simulated, World::Real), (&real, World::Sealed)] {
         if let Some(lack) = machine.missing_for_run(tried, &system).filter(|_| plan.world.is_none())
         {
             output::note(&format!(
@@ -85,7 +85,7 @@ pub(super) fn fit_to(machine: &Machine, plan: &mut Plan, untested: &mut Untested
     }
     if !untested.check_run(
         machine,
-        if plan.world == Some(World::Sealed) { &sealed } else { &real },
+        if plan.world == Some(World::Sealed) { &simulated } else { &real },
         &system,
     ) {
         return false;
@@ -95,7 +95,7 @@ pub(super) fn fit_to(machine: &Machine, plan: &mut Plan, untested: &mut Untested
         Some(World::Real) => !untested.check_fault(machine, &real, kind),
         _ => machine.missing_for_fault(&real, kind).is_some(),
     });
-    plan.space.only_sealed = lacking.map(|kind| kind.name).collect();
+    plan.space.only_simulated = lacking.map(|kind| kind.name).collect();
     true
 }
 
@@ -128,29 +128,30 @@ pub(super) fn run(
     if plan.world.is_some() {
         return Ok(first.found);
     }
-    let timeout = SEALED_TIMEOUT + measured.start() * SEALED_SLOWDOWN;
-    let Some(sealed) = attempt(runs, folder, plan, measured, World::Sealed, Some(timeout))? else {
+    let timeout = SIMULATED_TIMEOUT + measured.start() * SIMULATED_SLOWDOWN;
+    let Some(simulated) = attempt(runs, folder, plan, measured, World::Sealed, Some(timeout))?
+    else {
         return Ok(first.found);
     };
-    if sealed.is_spoilt_by_its_world(&first) {
-        dismiss(&sealed.slot)?;
-        let reason = &sealed.summary;
+    if simulated.is_spoilt_by_its_world(&first) {
+        dismiss(&simulated.slot)?;
+        let reason = &simulated.summary;
         output::note(&format!(
             "the system does not work under simulation, so all runs are real: {reason}\n\
              hint: `sealed = \"REASON\"` in [node] skips this test; the run was\n{}",
-            sealed.command
+            simulated.command
         ));
         plan.world = Some(World::Real);
         return Ok(first.found);
     }
-    Ok([first.found, sealed.found].concat())
+    Ok([first.found, simulated.found].concat())
 }
 
 /// A run without faults, with options that the search may draw.
 pub(super) fn trial(plan: &Plan, workload: &str, world: World) -> GeneratedCase {
     let spec = RunSpec::default().workload(workload).faults("none").rate(RATE);
     // Each client may be a process.
-    let spec = if plan.space.description.has_process_per_client() {
+    let spec = if plan.space.adapter_file.has_process_per_client() {
         spec.keys(1).spares(SpareClients::None)
     } else {
         spec
@@ -202,7 +203,7 @@ impl Attempt {
         }
     }
 
-    /// Whether this sealed run shows that the system needs something that a sealed world lacks. A
+    /// Whether this simulated run shows that the system needs something that a simulation lacks. A
     /// violated history or assertion never does: it is the system's own. A node that fails only here
     /// does if it was refused something, or spins.
     fn is_spoilt_by_its_world(&self, real: &Attempt) -> bool {
@@ -268,7 +269,7 @@ fn attempt(
     }
     let mut attempt = Attempt::new(command, out, &run);
     // Services without assertions can still crash.
-    attempt.works |= plan.space.description.has_own_load() && attempt.is_made;
+    attempt.works |= plan.space.adapter_file.has_own_load() && attempt.is_made;
     if !attempt.evidence.failures.is_empty() {
         let finished = FinishedRun {
             spec: &spec,

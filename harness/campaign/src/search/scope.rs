@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Scope {
+pub struct Scope {
     /// Use only these workloads, separated by commas [default: those of the adapter file]
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub(super) workload: Option<Vec<String>>,

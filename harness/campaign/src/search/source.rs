@@ -14,7 +14,8 @@ use report::trace::{Row, Trace};
 use report::{files, node_log};
 use runner::failure::START;
 use runner::run::records::own_files;
-use runner::run::{World, detection, sealed_world};
+use runner::run::spec::observation;
+use runner::run::{World, detection};
 
 use super::behaviour::behaviour;
 use super::corpus::{REACHED, with_setup_of};
@@ -66,9 +67,9 @@ pub static OBSERVER: OnceLock<Observer> = OnceLock::new();
 
 /// The results of the store's simulation, which runs on another thread, that are not yet recorded.
 #[derive(Default)]
-pub(super) struct Simulated {
-    pub(super) clusters: u64,
-    pub(super) outcomes: Vec<RunOutcome>,
+pub struct Explored {
+    pub clusters: u64,
+    pub outcomes: Vec<RunOutcome>,
 }
 
 /// A search that is running.
@@ -79,7 +80,7 @@ pub(super) struct Hunt<'a> {
     pub(super) accepted: &'a Accepted,
     pub(super) shard: Option<ShardRun>,
     pub(super) budget: Budget,
-    pub(super) simulated: Arc<Mutex<Simulated>>,
+    pub(super) explored: Arc<Mutex<Explored>>,
     pub(super) began: Instant,
     /// CPU time of this command before the search.
     cpu_before: Duration,
@@ -134,8 +135,8 @@ impl RunSource for Hunt<'_> {
     }
 
     fn take_own_outcomes(&mut self) -> Vec<RunOutcome> {
-        let Simulated { clusters, outcomes } = std::mem::take(&mut *self.simulated.lock());
-        self.state.simulated += clusters;
+        let Explored { clusters, outcomes } = std::mem::take(&mut *self.explored.lock());
+        self.state.explored += clusters;
         outcomes
     }
 
@@ -177,7 +178,7 @@ impl<'a> Hunt<'a> {
         state.faults = plan.space.faults(World::Real).into_iter().map(str::to_owned).collect();
         state.workloads = plan.space.workloads.iter().map(ToString::to_string).collect();
 
-        state.corpus.accepted_triggers = accepted.triggers(plan.space.description.name());
+        state.corpus.accepted_triggers = accepted.triggers(plan.space.adapter_file.name());
         let began = Instant::now();
         let mut hunt = Hunt {
             folder,
@@ -186,7 +187,7 @@ impl<'a> Hunt<'a> {
             accepted,
             shard,
             budget,
-            simulated: Arc::default(),
+            explored: Arc::default(),
             began,
             cpu_before: runner::host::cpu_time(),
             retries: VecDeque::new(),
@@ -306,7 +307,7 @@ impl<'a> Hunt<'a> {
         // A shard must not pass with fewer worlds than it was asked for.
         if !is_late
             && self.shard.is_none()
-            && self.search.gives_up_sealed_world(&started.trial, has_broken)
+            && self.search.gives_up_simulation(&started.trial, has_broken)
         {
             output::note("the harness fails in simulated runs, so all further runs are real");
         }
@@ -344,7 +345,7 @@ impl<'a> Hunt<'a> {
         let assertions = Assertions::read(folder);
         let reached = assertions.iter().filter(|assertion| assertion.is_reached() == Some(true));
         seen.extend(reached.map(|assertion| format!("{REACHED}{}", assertion.name())));
-        let observed = sealed_world::observed(folder).ok();
+        let observed = observation::observed(folder).ok();
         let has_failed_node = evidence.failures.iter().any(|failure| !failure.is_wrong_data());
         let further = state.corpus.learn_faults(
             started,

@@ -1,4 +1,4 @@
-//! The choices that a system's description allows a search: workloads, faults, options and settings.
+//! The choices that a system's adapter file allows a search: workloads, faults, options and settings.
 
 mod options;
 
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nemesis::fault::{FAULTS, FaultKind, parse_faults};
-use report::figures::Limit;
+use report::metrics::Limit;
 use runner::failure::FaultsAndSettings;
 use runner::run::prepare::fit::{missing_fault, omitted_faults, without_operations};
 use runner::run::prepare::subject::Subject;
@@ -21,17 +21,17 @@ use crate::acceptance::LeftOut;
 use crate::explain::isolate::ExperimentSpace;
 use crate::outcome::GeneratedCase;
 
-/// Number of nodes of a built-in system whose description names none.
+/// Number of nodes of a built-in system whose adapter file names none.
 const RUN_NODES: u16 = 5;
-/// Number of nodes of a user's system whose description names none.
+/// Number of nodes of a user's system whose adapter file names none.
 const FEW_NODES: u16 = 3;
-/// Numbers that are tried if the description refuses the usual one.
+/// Numbers that are tried if the adapter file refuses the usual one.
 const OTHER_NODES: [u16; 9] = [3, 5, 4, 6, 7, 8, 9, 2, 1];
 const TIME_LIMIT: &str = "time-limit";
-/// The values of `--snapshot-entries` for a description that uses it and names none.
+/// The values of `--snapshot-entries` for an adapter file that uses it and names none.
 const SNAPSHOT_ENTRIES: [&str; 4] = ["20", "20", "200", "10000"];
 
-/// One value of each option, by its long name, as the description has it. The settings are one option.
+/// One value of each option, by its long name, as the adapter file has it. The settings are one option.
 type Options = BTreeMap<String, String>;
 
 /// A fault that the system does not claim to survive with these settings.
@@ -45,7 +45,7 @@ struct Exclusion {
 /// The choices for the runs of one system.
 #[derive(Clone)]
 pub(super) struct Space {
-    pub(super) description: Arc<Adapter>,
+    pub(super) adapter_file: Arc<Adapter>,
     pub(super) workloads: Vec<&'static str>,
     faults: Vec<&'static FaultKind>,
     /// The faults that are not among them only because the nodes keep no data.
@@ -54,15 +54,15 @@ pub(super) struct Space {
     options: BTreeMap<String, Vec<String>>,
     /// For each setting that is drawn or fixed, its choices as `NAME=VALUE`.
     settings: Vec<Vec<String>>,
-    /// A combination that the description accepts.
+    /// A combination that the adapter file accepts.
     accepted: Options,
     exclusions: Vec<Exclusion>,
-    /// A further number of nodes for storms, if the description names no numbers.
+    /// A further number of nodes for storms, if the adapter file names no numbers.
     pub(super) added_nodes: Option<u16>,
-    /// The limits of the description that are about the failover.
+    /// The limits of the adapter file that are about the failover.
     pub(super) failover_limits: Vec<Limit>,
     /// The kinds of fault that this machine cannot inject in real runs.
-    pub(super) only_sealed: Vec<&'static str>,
+    pub(super) only_simulated: Vec<&'static str>,
     /// Whether the command line names programs, workloads or faults. The simulation knows none of those.
     pub(super) is_narrowed: bool,
     /// The value of `--without-operations` for all runs.
@@ -72,27 +72,27 @@ pub(super) struct Space {
 impl Space {
     /// The choices for this system, with these settings fixed.
     pub(super) fn new(subject: &Subject, fixed: &str) -> Result<Space, BadUsage> {
-        let description = subject.description.clone();
+        let adapter_file = subject.adapter_file.clone();
         let in_file = |BadUsage(reason)| {
             let origin = subject.adapter.as_ref().map(|path| path.display().to_string());
             BadUsage(format!("{}: [hunt]: {reason}", origin.as_deref().unwrap_or(subject.name())))
         };
-        let mut options = description.hunt().options.clone();
-        let workloads = workloads(&description, options.remove("workload")).map_err(in_file)?;
+        let mut options = adapter_file.hunt().options.clone();
+        let workloads = workloads(&adapter_file, options.remove("workload")).map_err(in_file)?;
         let (faults, omitted_faults) =
-            faults(&description, options.remove("faults")).map_err(in_file)?;
-        if subject.adapter.is_some() && description.uses_option("snapshot_entries") {
+            faults(&adapter_file, options.remove("faults")).map_err(in_file)?;
+        if subject.adapter.is_some() && adapter_file.uses_option("snapshot_entries") {
             options
                 .entry("snapshot-entries".to_owned())
                 .or_insert(SNAPSHOT_ENTRIES.map(str::to_owned).into());
         }
         let without_operations = options.remove("without-operations").map(|names| names.join(","));
         check_options(&options).map_err(in_file)?;
-        let settings = settings(&description, fixed)?;
-        let limits = description.limits().iter().filter_map(|text| text.parse::<Limit>().ok());
+        let settings = settings(&adapter_file, fixed)?;
+        let limits = adapter_file.limits().iter().filter_map(|text| text.parse::<Limit>().ok());
         let failover_limits = limits.filter(|limit| limit.failover().is_some()).collect();
         let mut space = Space {
-            description,
+            adapter_file,
             workloads,
             faults,
             omitted_faults,
@@ -102,16 +102,16 @@ impl Space {
             exclusions: Vec::new(),
             added_nodes: None,
             failover_limits,
-            only_sealed: Vec::new(),
+            only_simulated: Vec::new(),
             is_narrowed: false,
             without_operations,
         };
-        if let Some(nodes) = space.description.hosts().map(|hosts| hosts.nodes.len()) {
+        if let Some(nodes) = space.adapter_file.hosts().map(|hosts| hosts.nodes.len()) {
             space.options.insert("nodes".to_owned(), vec![nodes.to_string()]);
-        } else if space.description.external.is_none() && !space.names("nodes") {
+        } else if space.adapter_file.external.is_none() && !space.names("nodes") {
             space.choose_nodes(if subject.adapter.is_some() { FEW_NODES } else { RUN_NODES });
             let can_grow =
-                space.description.lists_peers() && space.description.fixed_nodes().is_none();
+                space.adapter_file.lists_peers() && space.adapter_file.fixed_nodes().is_none();
             space.added_nodes = (can_grow && space.nodes_max() < RUN_NODES).then_some(RUN_NODES);
         }
         space.accepted = space.accepted_options()?;
@@ -120,17 +120,17 @@ impl Space {
         Ok(space)
     }
 
-    /// Replaces the workloads and faults of the description by those of the command line.
+    /// Replaces the workloads and faults of the adapter file by those of the command line.
     pub(super) fn narrow(&mut self, scope: &Scope) -> Result<(), BadUsage> {
         self.is_narrowed = *scope != Scope::default();
         if let Some(names) = &scope.workload {
             let names =
                 names.iter().flat_map(|name| combined::parts(name.trim())).map(str::to_owned);
-            self.workloads = workloads(&self.description, Some(names.collect()))?;
+            self.workloads = workloads(&self.adapter_file, Some(names.collect()))?;
         }
         if let Some(names) = &scope.faults {
             (self.faults, self.omitted_faults) = faults(
-                &self.description,
+                &self.adapter_file,
                 Some(names.iter().map(|name| name.trim().to_owned()).collect()),
             )?;
             let nodes = self.nodes_max();
@@ -161,16 +161,16 @@ impl Space {
         run: &RunSpec,
         kinds: &[&str],
     ) -> Result<Space, BadUsage> {
-        let settings = ExperimentSpace::new(&subject.description).settings_of(run);
+        let settings = ExperimentSpace::new(&subject.adapter_file).settings_of(run);
         let settings =
             Vec::from_iter(settings.iter().map(|(name, value)| format!("{name}={value}")))
                 .join(",");
         let mut space = Space::new(subject, &settings)?;
         space.workloads = workloads(
-            &space.description,
+            &space.adapter_file,
             Some(combined::parts(&run.workload).map(str::to_owned).collect()),
         )?;
-        let (usual, omitted) = faults(&space.description, None)?;
+        let (usual, omitted) = faults(&space.adapter_file, None)?;
         space.faults = [usual, omitted].concat();
         space.faults.retain(|kind| kinds.contains(&kind.name));
         // The run may be shrunk to fewer nodes than a fix has to work with.
@@ -203,10 +203,10 @@ impl Space {
                         .as_ref()
                         .map_or(name.clone(), |others| format!("{others},{name}")),
                 );
-                let offered = self.description.offered_workloads();
+                let offered = self.adapter_file.offered_workloads();
                 let useless = offered.iter().filter(|workload| {
                     without_operations(
-                        &self.description,
+                        &self.adapter_file,
                         workload,
                         self.without_operations.as_deref(),
                     )
@@ -241,8 +241,8 @@ impl Space {
     /// The kinds of fault that a run with this world and these settings may have.
     pub(super) fn faults_of_run(&self, spec: &RunSpec) -> Vec<&'static str> {
         let mut kinds = self.faults(spec.world);
-        kinds.retain(|kind| spec.is_sealed() || !self.only_sealed.contains(kind));
-        let settings = ExperimentSpace::new(&self.description)
+        kinds.retain(|kind| spec.is_simulated() || !self.only_simulated.contains(kind));
+        let settings = ExperimentSpace::new(&self.adapter_file)
             .settings_of(spec)
             .into_iter()
             .map(|(name, value)| format!("{name}={value}"));
@@ -260,7 +260,7 @@ impl Space {
         kinds
     }
 
-    /// Gives all runs so many nodes, or else a number that the description accepts.
+    /// Gives all runs so many nodes, or else a number that the adapter file accepts.
     fn choose_nodes(&mut self, preferred: u16) {
         for nodes in [preferred].into_iter().chain(OTHER_NODES) {
             self.options.insert("nodes".to_owned(), vec![nodes.to_string()]);
@@ -274,14 +274,14 @@ impl Space {
     /// The kinds of fault in a world. A `[[fault]]` may be written for the real one.
     pub(super) fn faults(&self, world: World) -> Vec<&'static str> {
         let has_commands = world == World::Real
-            || self.description.own_faults().iter().any(OwnFault::is_drawn_sealed);
+            || self.adapter_file.own_faults().iter().any(OwnFault::is_drawn_simulated);
         let exists = |kind: &&&FaultKind| has_commands || !kind.needs_adapter();
         self.faults.iter().filter(exists).map(|kind| kind.name).collect()
     }
 
     /// The values and faults to which experiments may change a run.
     pub(super) fn baseline(&self) -> ExperimentSpace {
-        let mut baseline = ExperimentSpace::new(&self.description);
+        let mut baseline = ExperimentSpace::new(&self.adapter_file);
         baseline.restrict_faults(&self.faults(World::Real));
         for (name, values) in &self.options {
             let values: Vec<&str> = values.iter().map(String::as_str).collect();
@@ -300,7 +300,7 @@ impl Space {
 
     /// The settings that have one value in all runs, by their names.
     pub(super) fn constant_settings(&self) -> BTreeMap<String, String> {
-        let mut constant = ExperimentSpace::new(&self.description)
+        let mut constant = ExperimentSpace::new(&self.adapter_file)
             .settings_of(&applied(RunSpec::default(), &self.accepted));
         let drawn = self
             .settings
@@ -315,10 +315,10 @@ impl Space {
 
     /// Whether each operation passes through a user's program, which costs more than a built-in client.
     pub(super) fn has_client_program(&self) -> bool {
-        self.description.protocol().is_none() && !self.description.has_own_load()
+        self.adapter_file.protocol().is_none() && !self.adapter_file.has_own_load()
     }
 
-    /// Whether the description has values for this option.
+    /// Whether the adapter file has values for this option.
     pub(super) fn names(&self, option: &str) -> bool {
         self.options.contains_key(option)
     }
@@ -347,22 +347,22 @@ impl Space {
 
     fn check(&self, spec: &RunSpec) -> Result<(), BadUsage> {
         let settings = spec.settings.as_deref().unwrap_or_default();
-        let settings = Settings::parse(settings, self.description.settings())
+        let settings = Settings::parse(settings, self.adapter_file.settings())
             .map_err(|error| BadUsage(error.to_string()))?;
-        let checked = self.description.check_run(&settings, self.nodes(spec));
+        let checked = self.adapter_file.check_run(&settings, self.nodes(spec));
         checked.map_err(|error| BadUsage(error.to_string()))
     }
 
-    /// The number of nodes of a run. The description may fix it.
+    /// The number of nodes of a run. The adapter file may fix it.
     pub(super) fn nodes(&self, spec: &RunSpec) -> u16 {
-        self.description.fixed_nodes().unwrap_or(spec.nodes)
+        self.adapter_file.fixed_nodes().unwrap_or(spec.nodes)
     }
 
-    /// Whether an earlier trial is still possible. The description may have changed since.
+    /// Whether an earlier trial is still possible. The adapter file may have changed since.
     pub(super) fn allows(&self, trial: &GeneratedCase) -> bool {
         let parts: Vec<&str> = combined::parts(&trial.spec.workload).collect();
         parts.iter().all(|part| self.workloads.contains(part))
-            && (parts.len() == 1 || combined::can_combine(&self.description, &parts))
+            && (parts.len() == 1 || combined::can_combine(&self.adapter_file, &parts))
             && trial
                 .kinds()
                 .into_iter()
@@ -384,12 +384,12 @@ fn applied(mut spec: RunSpec, options: &Options) -> RunSpec {
     spec
 }
 
-/// The offered workloads, or those of them that the description names for a search.
+/// The offered workloads, or those of them that the adapter file names for a search.
 fn workloads(
-    description: &Adapter,
+    adapter_file: &Adapter,
     named: Option<Vec<String>>,
 ) -> Result<Vec<&'static str>, BadUsage> {
-    let offered = description.offered_workloads();
+    let offered = adapter_file.offered_workloads();
     let mut offered: Vec<&str> = offered.iter().map(|workload| workload.name).collect();
     if let Some(named) = named {
         if let Some(name) = named.iter().find(|name| !offered.contains(&name.as_str())) {
@@ -403,10 +403,10 @@ fn workloads(
     Ok(offered)
 }
 
-/// The faults that the system can have, or those of them that the description names for a search. The
+/// The faults that the system can have, or those of them that the adapter file names for a search. The
 /// second list has the [`omitted_faults`].
 fn faults(
-    description: &Adapter,
+    adapter_file: &Adapter,
     named: Option<Vec<String>>,
 ) -> Result<(Vec<&'static FaultKind>, Vec<&'static FaultKind>), BadUsage> {
     if let Some(name) = named.iter().flatten().find(|name| name.trim().contains(' ')) {
@@ -421,12 +421,12 @@ fn faults(
         None => FAULTS.to_vec(),
     };
     for kind in kinds.iter().filter(|kind| named.iter().flatten().any(|name| name == kind.name)) {
-        if let Some(reason) = missing_fault(description, kind) {
+        if let Some(reason) = missing_fault(adapter_file, kind) {
             return Err(BadUsage(format!("the fault {}: {reason}", kind.name)));
         }
     }
-    kinds.retain(|kind| missing_fault(description, kind).is_none());
-    let omitted = omitted_faults(description, &named.map_or("all".to_owned(), |it| it.join(",")));
+    kinds.retain(|kind| missing_fault(adapter_file, kind).is_none());
+    let omitted = omitted_faults(adapter_file, &named.map_or("all".to_owned(), |it| it.join(",")));
     Ok(kinds.into_iter().partition(|kind| !omitted.contains(kind)))
 }
 
@@ -441,11 +441,11 @@ fn check_options(options: &BTreeMap<String, Vec<String>>) -> Result<(), BadUsage
 }
 
 /// The choices for each setting that is fixed or has values for a search.
-fn settings(description: &Adapter, fixed: &str) -> Result<Vec<Vec<String>>, BadUsage> {
-    let chosen = Settings::parse(fixed, description.settings())
+fn settings(adapter_file: &Adapter, fixed: &str) -> Result<Vec<Vec<String>>, BadUsage> {
+    let chosen = Settings::parse(fixed, adapter_file.settings())
         .map_err(|error| BadUsage(format!("--settings: {error}")))?;
     let mut choices: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for (name, values) in description.drawn_settings() {
+    for (name, values) in adapter_file.drawn_settings() {
         choices.insert(name, values.iter().map(|value| format!("{name}={value}")).collect());
     }
     for (name, _) in fixed.split(',').filter_map(|part| part.trim().split_once('=')) {

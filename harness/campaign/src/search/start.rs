@@ -67,7 +67,7 @@ pub fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
                 .chain(&state.scope.faults)
                 .map(|names| format!(" {}", names.join(","))),
         );
-        ShardRecord::new(GROUP, shard, plan, Some(&subject.description))
+        ShardRecord::new(GROUP, shard, plan, Some(&subject.adapter_file))
     });
     let home = shard.as_ref().map_or_else(|| Ok(earlier.clone()), |shard| shard.home(&spec.out))?;
     if let Some(shard) = &shard {
@@ -83,16 +83,16 @@ pub fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
         .accepted
         .or_beside(subject.adapter.as_deref())
         .read()?
-        .and_documented(&subject.description)?;
+        .and_documented(&subject.adapter_file)?;
     let mut space = Space::new(&subject, &state.settings)?;
     space.narrow(&state.scope)?;
     note_omitted_faults(&space.omitted_faults);
     let applying = leave_out_triggers(&accepted, &mut space, &mut state)?;
     let mut plan = plan(spec, &subject, space, &state)?;
     plan.common.stops_at_crash =
-        !accepted.accepts_a_crash_in(&state.system) && !subject.description.has_own_load();
+        !accepted.accepts_a_crash_in(&state.system) && !subject.adapter_file.has_own_load();
     preflight::check(&plan)?;
-    for remark in subject.description.remarks() {
+    for remark in subject.adapter_file.remarks() {
         output::note(&format!("note: {}", output::one_line(&remark)));
     }
     let machine = Machine::probe((plan.world != Some(World::Real)).then_some(&spec.out))?;
@@ -103,7 +103,7 @@ pub fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
         untested.check_run(
             &machine,
             &RunSpec::default().world(World::Sealed),
-            &subject.description,
+            &subject.adapter_file,
         );
     }
     let can_run = preflight::fit_to(&machine, &mut plan, &mut untested);
@@ -119,7 +119,7 @@ pub fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
     }
     state.campaign.accepted = accepted.clone();
     let mut expected = Observations::default();
-    plan.space.workloads.iter().for_each(|it| expected.expect(&plan.space.description, it, it));
+    plan.space.workloads.iter().for_each(|it| expected.expect(&plan.space.adapter_file, it, it));
     state.campaign.request.expected = expected;
     let folder = existing.map_or_else(|| home.create().map(|night| night.path), Ok)?;
     let _lock = lock.map_or_else(|| FolderLock::take(&folder), Ok)?;
@@ -130,7 +130,7 @@ pub fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
     let shard = shard.map(|shard| ShardRun::resume_or_begin(&folder, shard)).transpose()?;
     let runs = ChildRuns::prepare()?;
     let mut driver = Driver::new(&runs, &folder, state.campaign.clone(), status::print)?;
-    // The descriptions of built-in systems state what these runs would show.
+    // The adapter files of built-in systems state what these runs would show.
     if can_run && subject.adapter.is_some() {
         driver.record(preflight::run(&runs, &folder, &mut plan, &mut state.corpus.measured)?);
         driver.write_finding_pages(&|_| Vec::new())?;
@@ -147,7 +147,7 @@ pub fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
             .iter()
             .map(|name| preflight::spec(&plan, &preflight::trial(&plan, name, world)));
         let group = ControlGroup {
-            system: &subject.description,
+            system: &subject.adapter_file,
             setting: String::new(),
             specs: specs.collect(),
             tests_disks: true,
@@ -264,7 +264,7 @@ fn leave_out_triggers(
 
 /// False for a name that no workload declares. A workload may still make such an operation now and then.
 fn is_known(part: &LeftOut, space: &Space) -> bool {
-    let mut workloads = workloads::registry::all().chain(space.description.offered_workloads());
+    let mut workloads = workloads::registry::all().chain(space.adapter_file.offered_workloads());
     match part {
         LeftOut::Workload(name) => workloads.any(|workload| workload.name == name),
         LeftOut::Operation(name) => workloads.flat_map(load::operations).any(|own| own == name),
@@ -318,7 +318,7 @@ fn begin(spec: &HuntSpec, results: &CampaignFolders) -> Result<(Subject, State),
 }
 
 /// The system and the state of the search in this folder. --adapter may be the new place of its
-/// description.
+/// adapter file.
 fn continued(folder: &Path, spec: &HuntSpec) -> Result<(Subject, State), BadUsage> {
     let mut state = State::read(folder)?;
     let scope = spec.scope.or(&state.scope);
@@ -369,7 +369,7 @@ fn plan(
 ) -> Result<Plan, BadUsage> {
     check_bug(state.bug.as_deref())?;
     let without_operations = space.without_operations.clone();
-    let only_real = subject.description.sealed_refusal().map(|_| World::Real);
+    let only_real = subject.adapter_file.simulated_refusal().map(|_| World::Real);
     let time_limit = Some(spec.time_limit).filter(|limit| !limit.is_zero());
     time_limit.into_iter().for_each(|limit| space.fix_time_limit(limit));
     Ok(Plan {
@@ -378,7 +378,7 @@ fn plan(
         world: spec.world.or(only_real),
         places: match spec.jobs {
             // Its runs would meet in one cluster.
-            0 if subject.description.external.is_some() => Places::Jobs(1),
+            0 if subject.adapter_file.external.is_some() => Places::Jobs(1),
             0 => Places::Cores(cores()),
             jobs => Places::Jobs(jobs.into()),
         },

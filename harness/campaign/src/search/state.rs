@@ -12,13 +12,13 @@ use serde::{Deserialize, Serialize};
 use super::corpus::Corpus;
 use super::coverage::Gap;
 use super::scope::Scope;
-use crate::evaluation::released::{CampaignJson, FindingJson};
 use crate::evaluation::{Campaign, CampaignFacts, Evaluation, RunCounts};
 use crate::executor::shards::Merged;
+use crate::stored::findings::{CampaignJson, FindingJson};
 
 pub(super) const FILE: &str = "hunt.json";
 pub(super) const FINDINGS: &str = "findings.json";
-/// The functions that sealed runs need not watch.
+/// The functions that simulated runs need not watch.
 pub(super) const SKIPPED: &str = "ordinary-functions.json";
 /// Version of the file.
 const FORMAT: u32 = 1;
@@ -27,11 +27,11 @@ const PARTS: usize = 10;
 
 /// The state of a search.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct State {
+pub struct State {
     format: u32,
     /// The name of the system.
     pub(super) system: String,
-    /// The description of a user's system, as an absolute path.
+    /// The adapter file of a user's system, as an absolute path.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) adapter: Option<PathBuf>,
     /// The settings that all runs have, as on the command line.
@@ -51,9 +51,10 @@ pub(super) struct State {
     pub(super) succeeded: u64,
     /// Whether the last command is running, or ended before it had used its budget.
     #[serde(default)]
-    pub(super) is_unfinished: bool,
+    pub is_unfinished: bool,
     /// Number of simulated clusters.
-    pub(super) simulated: u64,
+    #[serde(rename = "simulated")]
+    pub(super) explored: u64,
     /// For each run with new behaviours: its time in the search, and their number.
     pub(super) novelties: Vec<(f64, usize)>,
 
@@ -75,7 +76,8 @@ pub(super) struct Origin {
     /// The name of its folder, among the searches in a folder of results.
     pub(super) name: String,
     /// Number of simulated clusters in it and in its own origins.
-    simulated: u64,
+    #[serde(rename = "simulated")]
+    explored: u64,
     pub(super) findings: Vec<FindingJson>,
 }
 
@@ -101,7 +103,7 @@ impl State {
         // The programs may have changed.
         self.corpus.steering = Default::default();
         let findings = self.findings_as_json(&self.evaluate());
-        let origin = Origin { name, simulated: self.simulated_ever(), findings };
+        let origin = Origin { name, explored: self.explored_ever(), findings };
         State {
             adapter: self.adapter,
             settings: self.settings,
@@ -119,8 +121,8 @@ impl State {
     }
 
     /// Number of simulated clusters, with those of earlier searches.
-    pub(super) fn simulated_ever(&self) -> u64 {
-        self.simulated + self.origin.as_ref().map_or(0, |origin| origin.simulated)
+    pub(super) fn explored_ever(&self) -> u64 {
+        self.explored + self.origin.as_ref().map_or(0, |origin| origin.explored)
     }
 
     /// The combinations that no run has reached.
@@ -141,12 +143,12 @@ impl State {
         self.campaign.append(other.campaign);
         self.operations += other.operations;
         self.succeeded += other.succeeded;
-        self.simulated += other.simulated;
+        self.explored += other.explored;
         self.novelties.extend(other.novelties);
         self.corpus.join(other.corpus);
     }
 
-    pub(super) fn evaluate(&self) -> Evaluation {
+    pub fn evaluate(&self) -> Evaluation {
         let named = self.scope.faults.iter().flatten();
         let ineffective = named.filter_map(|kind| {
             Some((kind.clone(), self.corpus.coverage.why_idle(kind)?.to_owned()))
@@ -248,7 +250,7 @@ impl State {
                 words::counted(counts.experiments, "experiment")
             );
         }
-        match self.simulated {
+        match self.explored {
             0 => runs,
             count => format!("{runs}; {}", words::counted(count, "simulated cluster")),
         }

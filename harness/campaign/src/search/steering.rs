@@ -26,7 +26,7 @@ const FAILURES_MAX: usize = 200;
 const FURTHER_TRIGGERS_MAX: usize = 2;
 /// The share of the runs that avoid a tolerated failure.
 const TOLERATED_SHARE: f64 = 0.3;
-pub(super) const HARSH_DISKS: &str = "--disk-model=posix";
+pub const HARSH_DISKS: &str = "--disk-model=posix";
 const BROKEN_DISKS: [FaultClass; 3] =
     [FaultClass::DiskFull, FaultClass::DiskError, FaultClass::DamagedFile];
 

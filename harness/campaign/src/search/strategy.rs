@@ -17,13 +17,13 @@ use super::draw::Draw;
 use super::places::{Occupancy, Usage};
 use super::plan::Plan;
 use super::switches::{Kind, Switches};
-use crate::evaluation::released::FindingJson;
 use crate::executor::jobs::{Job, OVERHEAD};
 use crate::executor::seeds::SEED_LIMIT;
 use crate::outcome::{GeneratedCase, RunPurpose};
 use crate::scheduling::{DueRepetition, PlannedRun, RequiredFaults, RunPlan};
+use crate::stored::findings::FindingJson;
 
-/// The functions of the first sealed runs are watched, and then those of one in so many. That costs
+/// The functions of the first simulated runs are watched, and then those of one in so many. That costs
 /// half as much again as the run, and few functions are new after the first runs.
 const WATCHED_FIRST: u32 = 3;
 const WATCHED_EVERY: u64 = 8;
@@ -31,14 +31,14 @@ const WATCHED_EVERY: u64 = 8;
 const WATCHED_FROM_START: u32 = 32;
 /// The shortest real run that has room for an episode.
 const REAL_RUN_MIN: Duration = Duration::from_secs(6);
-/// The sealed world is given up after so many failed runs in a row, or if the first one fails.
-const SEALED_FAILURES_MAX: u32 = 3;
+/// The simulation is given up after so many failed runs in a row, or if the first one fails.
+const SIMULATED_FAILURES_MAX: u32 = 3;
 
 /// A run that was started.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Started {
-    pub(super) trial: GeneratedCase,
-    pub(super) chain: Chain,
+pub struct Started {
+    pub trial: GeneratedCase,
+    pub chain: Chain,
     pub(super) switches: Switches,
     /// Whether its purpose has dictated its settings, load and faults.
     pub(super) is_aimed: bool,
@@ -66,32 +66,32 @@ pub(super) struct Search {
     pub(super) plan: Plan,
     /// Runs that have not ended, by the names of their jobs.
     started: BTreeMap<String, Started>,
-    /// The file with the functions that sealed runs need not watch.
+    /// The file with the functions that simulated runs need not watch.
     pub(super) skipped: Option<PathBuf>,
     /// All runs on the machine, with experiments and repetitions.
     occupancy: Occupancy,
     latest_real_start: Instant,
-    /// Number of sealed runs in a row that may still fail.
-    sealed_attempts: u32,
+    /// Number of simulated runs in a row that may still fail.
+    simulated_attempts: u32,
 }
 
 impl Search {
     pub(super) fn new(plan: Plan) -> Search {
-        let occupancy = Occupancy { simulates: plan.simulates(), ..Occupancy::default() };
+        let occupancy = Occupancy { explores: plan.explores(), ..Occupancy::default() };
         Search {
             plan,
             started: BTreeMap::new(),
             skipped: None,
             occupancy,
             latest_real_start: Instant::now(),
-            sealed_attempts: 1,
+            simulated_attempts: 1,
         }
     }
 
     /// Notes that a run takes its place on the machine.
     pub(super) fn occupy(&mut self, job: &Job) {
         self.usage(job).running += 1;
-        if !job.spec.is_sealed() {
+        if !job.spec.is_simulated() {
             self.latest_real_start = Instant::now();
         }
     }
@@ -103,7 +103,11 @@ impl Search {
     }
 
     fn usage(&mut self, job: &Job) -> &mut Usage {
-        if job.spec.is_sealed() { &mut self.occupancy.sealed } else { &mut self.occupancy.real }
+        if job.spec.is_simulated() {
+            &mut self.occupancy.simulated
+        } else {
+            &mut self.occupancy.real
+        }
     }
 
     /// The world that has room for a run that ends within `time_left`.
@@ -211,7 +215,7 @@ impl Search {
         rng
     }
 
-    /// The job of a new run. A sealed run is observed, unless it has too many faults to show causes.
+    /// The job of a new run. A simulated run is observed, unless it has too many faults to show causes.
     fn start(&mut self, corpus: &Corpus, mut started: Started, seed: u64) -> Job {
         let mut job = self.job(corpus, &started.trial, seed, "");
         let watched = corpus.function_coverage.runs;
@@ -225,7 +229,8 @@ impl Search {
             skipped: self.skipped.clone(),
             has_details: false,
         };
-        job.spec.observe = (job.spec.is_sealed() && !started.chain.is_storm).then_some(observation);
+        job.spec.observe =
+            (job.spec.is_simulated() && !started.chain.is_storm).then_some(observation);
         self.started.insert(job.name.clone(), started);
         job
     }
@@ -234,24 +239,20 @@ impl Search {
         let slot = format!("{:04}-{}-{seed}{suffix}", corpus.trials, trial.spec.workload);
         // Its name is its slot, because a repetition has the seed of an earlier run.
         let job = Job::new(&slot, self.plan.common.run(trial), seed, slot.clone());
-        Job { is_short: job.spec.is_sealed(), ..job }
+        Job { is_short: job.spec.is_simulated(), ..job }
     }
 
-    /// Counts a sealed run. Returns whether its failure ends the use of that world.
-    pub(super) fn gives_up_sealed_world(
-        &mut self,
-        trial: &GeneratedCase,
-        has_failed: bool,
-    ) -> bool {
+    /// Counts a simulated run. Returns whether its failure ends the use of that world.
+    pub(super) fn gives_up_simulation(&mut self, trial: &GeneratedCase, has_failed: bool) -> bool {
         if !trial.is_in(World::Sealed) || self.plan.world.is_some() {
             return false;
         }
-        self.sealed_attempts =
-            if has_failed { self.sealed_attempts - 1 } else { SEALED_FAILURES_MAX };
-        if self.sealed_attempts == 0 {
+        self.simulated_attempts =
+            if has_failed { self.simulated_attempts - 1 } else { SIMULATED_FAILURES_MAX };
+        if self.simulated_attempts == 0 {
             self.plan.world = Some(World::Real);
         }
-        self.sealed_attempts == 0
+        self.simulated_attempts == 0
     }
 
     /// Notes the end of the job with this name.

@@ -12,7 +12,7 @@ use runner::scenario::Step;
 use super::space::Space;
 use crate::outcome::GeneratedCase;
 
-/// The options that are drawn for every system. Those of a description take precedence.
+/// The options that are drawn for every system. Those of an adapter file take precedence.
 const ALWAYS_DRAWN: [&str; 4] = ["keys", "rate", "time-limit", "world"];
 /// The options that mean nothing to a run with steps.
 const OF_INTERVALS: [&str; 3] = ["fault-order", "faults-at-once", "interval"];
@@ -70,13 +70,13 @@ impl GeneratedCase {
         self.change_faults(|kinds| {
             kinds.retain(|name| fault_kind(name).is_ok_and(|kind| kind.nodes_min <= nodes))
         });
-        let description = &space.description;
-        let offered = description.offered_workloads();
+        let adapter_file = &space.adapter_file;
+        let offered = adapter_file.offered_workloads();
         let has_readers = |part: &str| {
             let workload = offered.iter().find(|workload| workload.name == part);
-            workload.is_some_and(|workload| read_only::refusal(description, workload).is_none())
+            workload.is_some_and(|workload| read_only::refusal(adapter_file, workload).is_none())
         };
-        let serves_one = description.served_nodes(nodes) == 1;
+        let serves_one = adapter_file.served_nodes(nodes) == 1;
         if serves_one || !combined::parts(&self.spec.workload).all(has_readers) {
             self.spec.read_only_nodes = 0;
         }

@@ -10,7 +10,7 @@ use super::files::records;
 use super::record::{NightRecord, Record};
 use super::sample_report;
 use crate::comparison::RunGroup;
-use crate::comparison::nights::NightFigures;
+use crate::comparison::nights::NightMetrics;
 use crate::evaluation::ItemKind;
 use crate::executor::archive::{ExportedCampaign, Pruned, Retention};
 use crate::executor::exported::copy_pages;
@@ -102,8 +102,8 @@ fn exported(night: &CampaignFolder, record: &Record) -> ExportedCampaign {
     }
 }
 
-/// The figures that the night in this folder has kept. None if it is no night of a suite.
-pub fn figures_of(folder: &Path) -> Option<NightFigures> {
+/// The metrics that the night in this folder has kept. None if it is no night of a suite.
+pub fn metrics_of(folder: &Path) -> Option<NightMetrics> {
     let record = records([CampaignFolder { path: folder.to_owned() }]).pop()?.record;
     let runs = || record.runs.iter().filter(|run| !run.repetition);
     let mut verdicts = BTreeMap::new();
@@ -115,7 +115,7 @@ pub fn figures_of(folder: &Path) -> Option<NightFigures> {
         operations: runs().map(|run| run.operations).sum(),
         notes: BTreeSet::from_iter(record.commit.iter().map(|it| format!("made at commit {it}"))),
     };
-    Some(NightFigures { runs, cases: record.figures })
+    Some(NightMetrics { runs, cases: record.metrics })
 }
 
 fn take_valid_folders(record: &mut Record) -> Vec<String> {

@@ -10,8 +10,8 @@ use runner::run::records::own_files::{claim, move_aside};
 use super::record::{FORMAT, NightRecord, Record};
 use super::regressions::{Changes, RegressionArgs};
 use super::trends::{self, Named};
-use super::{index, junit, last_good, released, sample_report};
-use crate::comparison::case_figures::CaseFigures;
+use super::{index, junit, last_good, sample_report};
+use crate::comparison::case_metrics::CaseMetrics;
 use crate::evaluation::Evaluation;
 use crate::executor::folder::{CampaignFolder, CampaignFolders, INDEX, JUNIT};
 use crate::executor::run_record::RunRecord;
@@ -23,7 +23,7 @@ impl Record {
         let bytes = std::fs::read(folder.join(RECORD))?;
         let mut record: Record = serde_json::from_slice(&bytes)?;
         anyhow::ensure!(record.format == FORMAT, "its format {} is not known", record.format);
-        released::upgrade(&mut record, &bytes, folder)?;
+        crate::stored::suite_run::upgrade(&mut record, &bytes, folder)?;
         Ok(record)
     }
 
@@ -32,17 +32,17 @@ impl Record {
         Ok(files::write_json(&claim(night.path.join(RECORD))?, self)?)
     }
 
-    /// Adds a run that has ended, and the figures in its files.
+    /// Adds a run that has ended, and the metrics in its files.
     pub(super) fn add_run(&mut self, night: &CampaignFolder, run: RunRecord) {
         let is_judged =
             matches!(run.exit(), Exit::Valid | Exit::Invalid | Exit::Unknown | Exit::NotRecovered);
         if let Some(folder) = &run.folder
             && is_judged
-            && run.figures.is_some()
+            && run.metrics.is_some()
             && !run.repetition
         {
-            match CaseFigures::read(&night.path.join(folder)) {
-                Ok(figures) => self.figures.entry(run.case.clone()).or_default().add(&figures),
+            match CaseMetrics::read(&night.path.join(folder)) {
+                Ok(metrics) => self.metrics.entry(run.case.clone()).or_default().add(&metrics),
                 Err(error) => output::note(&format!(
                     "warning: the metrics of a run are missing from the suite's results: {error}"
                 )),

@@ -11,7 +11,7 @@ use super::items::FailingItems;
 use super::record::{NightRecord, Record};
 use super::{coverage, sample_report, trends};
 use crate::evaluation::{Evaluation, Item};
-use crate::executor::key_figures::KeyFigures;
+use crate::executor::key_metrics::KeyMetrics;
 use crate::executor::run_record::RunRecord;
 use crate::render::page::{page, report_link, sign};
 
@@ -79,7 +79,7 @@ fn totals(record: &Record) -> Markup {
             (words::counted(faults, "fault")) " whose effect was confirmed, in "
             (words::duration((time * 1e9) as u64)) "."
         }
-        @if !record.figures.is_empty() {
+        @if !record.metrics.is_empty() {
             p {
                 a href={ "../" (trends::FILE) } { "Trends and histograms" }
                 @if let Some(run) = &record.sample_report {
@@ -91,11 +91,11 @@ fn totals(record: &Record) -> Markup {
     }
 }
 
-/// The key figures of these runs. Runs of earlier releases show theirs with a star, and only if no
-/// run has today's figures.
-fn figure_texts<'a>(runs: impl Iterator<Item = &'a RunRecord> + Clone) -> [Option<String>; 4] {
-    if let Some(figures) = runs.clone().filter_map(|run| run.figures).reduce(KeyFigures::join) {
-        return figures.texts();
+/// The key metrics of these runs. Runs of earlier releases show theirs with a star, and only if no
+/// run has today's metrics.
+fn metric_texts<'a>(runs: impl Iterator<Item = &'a RunRecord> + Clone) -> [Option<String>; 4] {
+    if let Some(metrics) = runs.clone().filter_map(|run| run.metrics).reduce(KeyMetrics::join) {
+        return metrics.texts();
     }
     let shares = Vec::from_iter(runs.clone().filter_map(|run| run.availability));
     let mean = shares.iter().sum::<f64>() / shares.len() as f64;
@@ -105,10 +105,10 @@ fn figure_texts<'a>(runs: impl Iterator<Item = &'a RunRecord> + Clone) -> [Optio
     [served, p99, None, recovery].map(|text| Some(text? + "*"))
 }
 
-/// Explains the star of [`figure_texts`], if one of these runs has it.
+/// Explains the star of [`metric_texts`], if one of these runs has it.
 fn earlier_release_note<'a>(mut runs: impl Iterator<Item = &'a RunRecord>) -> Markup {
     html! {
-        @if runs.any(|run| run.figures.is_none() && run.availability.is_some()) {
+        @if runs.any(|run| run.metrics.is_none() && run.availability.is_some()) {
             p.note { "* Computed with the definitions of an earlier release, so not comparable \
                       with current metrics." }
         }
@@ -211,10 +211,10 @@ fn cell(runs: &[&RunRecord], items: &FailingItems<'_>) -> Markup {
                 }
             }
             span.small { (words::counted(seeds as u64, "seed")) }
-            @for (name, text) in KeyFigures::NAMES.iter().zip(figure_texts(runs.iter().copied())) {
+            @for (name, text) in KeyMetrics::NAMES.iter().zip(metric_texts(runs.iter().copied())) {
                 @if let Some(text) = text { span.small { (name) " " (text) } }
             }
-            @if let Some(run) = runs.iter().find(|run| run.figures.is_some()) {
+            @if let Some(run) = runs.iter().find(|run| run.metrics.is_some()) {
                 span.small { a href=(trends::link(&run.case)) { "trend" } }
             }
         }
@@ -270,7 +270,7 @@ fn suite_runs_table<'a>(suite_runs: impl Iterator<Item = (&'a Record, Option<Str
 
 fn trend_row(record: &Record, link: Option<String>) -> Markup {
     let [valid, invalid, other] = record.counts();
-    let [served, _, failover, recovery] = figure_texts(record.runs.iter());
+    let [served, _, failover, recovery] = metric_texts(record.runs.iter());
     let operations: u64 = record.runs.iter().map(|run| run.operations).sum();
     let started = record.started.replace('T', " ").replace('Z', " UTC");
     html! {
@@ -301,7 +301,7 @@ fn all_runs(record: &Record) -> Markup {
                 table {
                     thead { tr {
                         th { "case" } th { "seed" } th { "verdict" } th { "operations" }
-                        @for name in KeyFigures::NAMES { th { (name) } } th { "took" }
+                        @for name in KeyMetrics::NAMES { th { (name) } } th { "took" }
                     } }
                     tbody {
                         @for run in runs.iter().take(ROWS_MAX) {
@@ -318,7 +318,7 @@ fn all_runs(record: &Record) -> Markup {
                                     }
                                 }
                                 td { (words::count(run.operations)) }
-                                @for text in figure_texts(std::iter::once(*run)) { td { (text.unwrap_or_default()) } }
+                                @for text in metric_texts(std::iter::once(*run)) { td { (text.unwrap_or_default()) } }
                                 td { (words::duration((run.seconds * 1e9) as u64)) }
                             }
                         }

@@ -12,7 +12,7 @@ use super::definition::Case;
 use super::record::{CaseRecord, NightRecord, Record};
 use super::regressions::{Change, Changes, RegressionArgs};
 use super::rounds;
-use crate::comparison::case_figures::CaseFigures;
+use crate::comparison::case_metrics::CaseMetrics;
 use crate::comparison::series::Kind;
 use crate::comparison::turns::{PAIRS_MAX, Turns};
 use crate::evaluation::{Item, Note};
@@ -31,7 +31,8 @@ const NEW_BASELINE: &str = "if the last good version is the one that fails, run 
 /// The pairs of runs of one case.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct CaseTurns {
-    pub(super) figures: Turns,
+    #[serde(rename = "figures")]
+    pub(super) metrics: Turns,
     /// The reason why they ended early.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     problem: Option<String>,
@@ -40,7 +41,7 @@ pub(super) struct CaseTurns {
 /// The other version of the system.
 pub(super) enum LastGood {
     Programs(PathBuf),
-    Description(PathBuf),
+    AdapterFile(PathBuf),
 }
 
 impl LastGood {
@@ -58,7 +59,7 @@ impl LastGood {
             ));
         }
         Ok(match path.extension().and_then(|it| it.to_str()) {
-            Some("toml" | "yaml" | "yml") => LastGood::Description(path),
+            Some("toml" | "yaml" | "yml") => LastGood::AdapterFile(path),
             _ => LastGood::Programs(path),
         })
     }
@@ -93,7 +94,7 @@ impl LastGood {
             output::note(&format!("interleaved with the last good version: {}", case.record.id));
             record.turns.insert(case.record.id.clone(), self.of_case(runs, case, record, night)?);
         }
-        let pairs = slowest.and_then(|it| record.turns.get(&it.case)?.figures.0.get(&it.figure));
+        let pairs = slowest.and_then(|it| record.turns.get(&it.case)?.metrics.0.get(&it.metric));
         if pairs.is_some_and(|pairs| pairs.is_worse() == Some(false)) {
             record.slowed_by_machine.extend(cases.iter().map(|case| case.record.id.clone()));
         }
@@ -122,7 +123,7 @@ impl LastGood {
             let mut tonight = job.spec.limits(Vec::new()).faults("none");
             tonight.steps.clear();
             let sides = [("last good", self.in_place_of(&tonight)), ("new", tonight)];
-            let mut figures = <[CaseFigures; 2]>::default();
+            let mut metrics = <[CaseMetrics; 2]>::default();
             // A machine that becomes ever slower must not favour one side.
             for side in [pair % 2, 1 - pair % 2] {
                 let (version, spec) = &sides[side];
@@ -148,11 +149,11 @@ impl LastGood {
                     ));
                     return Ok(turns);
                 };
-                figures[side] = CaseFigures::read(folder)?;
+                metrics[side] = CaseMetrics::read(folder)?;
                 run.remove();
             }
-            turns.figures.add(&figures[0], &figures[1]);
-            if turns.figures.is_decided() {
+            turns.metrics.add(&metrics[0], &metrics[1]);
+            if turns.metrics.is_decided() {
                 break;
             }
         }
@@ -165,7 +166,7 @@ impl LastGood {
         spec.programs = None;
         match self {
             LastGood::Programs(path) => spec.programs(path),
-            LastGood::Description(path) => spec.adapter(path),
+            LastGood::AdapterFile(path) => spec.adapter(path),
         }
     }
 }
@@ -217,11 +218,11 @@ pub(super) fn gaps(record: &Record) -> impl Iterator<Item = Item> {
     })
 }
 
-/// The main figures of each case, for both versions.
+/// The main metrics of each case, for both versions.
 pub(super) fn note(record: &Record) -> Note {
     let mut lines = Vec::new();
     for (case, turns) in &record.turns {
-        for (figure, pairs) in &turns.figures.0 {
+        for (metric, pairs) in &turns.metrics.0 {
             let is_accepted = record.changes.options.new_baseline && pairs.is_worse() == Some(true);
             if !is_accepted && !matches!(pairs.now.kind, Kind::Pace | Kind::Cpu) {
                 continue;
@@ -229,7 +230,7 @@ pub(super) fn note(record: &Record) -> Note {
             let [was, is] = pairs.typical().map(|it| it.median_text());
             let remark = if is_accepted { "; --new-baseline accepts this regression" } else { "" };
             lines.push(format!(
-                "{case}: {figure} was {was} and is {is} in the median of {} pairs{remark}",
+                "{case}: {metric} was {was} and is {is} in the median of {} pairs{remark}",
                 pairs.now.count()
             ));
         }

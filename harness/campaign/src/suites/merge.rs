@@ -89,7 +89,7 @@ fn move_runs(record: &mut Record, part: &Part, night: &CampaignFolder) -> anyhow
 fn joined(mut whole: Record, mut other: Record) -> Record {
     whole.started = whole.started.min(other.started);
     whole.cases.append(&mut other.cases);
-    whole.figures.append(&mut other.figures);
+    whole.metrics.append(&mut other.metrics);
     whole.turns.append(&mut other.turns);
     whole.slowed_by_machine.append(&mut other.slowed_by_machine);
     whole.runs.append(&mut other.runs);

@@ -11,7 +11,7 @@
 //! with the same inputs, and the page shows how often it was invalid again; no result is ever
 //! dropped. A suite that was stopped continues where it was.
 //!
-//! The record keeps the figures of each case. `regressions` compares them with earlier nights when
+//! The record keeps the metrics of each case. `regressions` compares them with earlier nights when
 //! the night ends, and `trends` draws them.
 
 pub mod archive;
@@ -26,9 +26,8 @@ pub mod merge;
 mod names;
 pub mod night;
 mod order;
-mod record;
+pub(crate) mod record;
 pub mod regressions;
-mod released;
 mod rounds;
 mod sample_report;
 mod select;

@@ -21,15 +21,18 @@ pub(super) fn check(suite: &Suite, target: Option<&Subject>, out: &Path) -> Resu
     let mut files: BTreeMap<&Path, Option<Arc<Adapter>>> = BTreeMap::new();
     for case in &suite.cases {
         let spec = &case.spec;
-        // A faulty description is reported by the runs that use it.
-        let read = |path| Subject::from_file(path, out).ok().map(|subject| subject.description);
+        // A faulty adapter file is reported by the runs that use it.
+        let read = |path| Subject::from_file(path, out).ok().map(|subject| subject.adapter_file);
         let own = match spec.adapter.as_deref() {
             Some(path) => files.entry(path).or_insert_with(|| read(path)).clone(),
-            None => systems::description(&spec.system),
+            None => systems::adapter_file(&spec.system),
         };
-        let descriptions: Vec<&Adapter> =
-            own.iter().chain(target.map(|subject| &subject.description)).map(Arc::as_ref).collect();
-        let checked = check_common(spec).and_then(|()| check_described(spec, &descriptions));
+        let adapter_files: Vec<&Adapter> = own
+            .iter()
+            .chain(target.map(|subject| &subject.adapter_file))
+            .map(Arc::as_ref)
+            .collect();
+        let checked = check_common(spec).and_then(|()| check_described(spec, &adapter_files));
         checked.map_err(|BadUsage(reason)| {
             BadUsage(format!("the case {}: {reason}", case.record.id))
         })?;
@@ -57,11 +60,12 @@ fn check_common(spec: &RunSpec) -> Result<(), BadUsage> {
     check_bug(spec.bug.as_deref())
 }
 
-/// The names that one of these descriptions must know, if they are not built in.
-fn check_described(spec: &RunSpec, descriptions: &[&Adapter]) -> Result<(), BadUsage> {
-    let Some(last) = descriptions.last() else { return Ok(()) };
+/// The names that one of these adapter files must know, if they are not built in.
+fn check_described(spec: &RunSpec, adapter_files: &[&Adapter]) -> Result<(), BadUsage> {
+    let Some(last) = adapter_files.last() else { return Ok(()) };
     for part in runner::run::combined::parts(&spec.workload) {
-        let offered = descriptions.iter().flat_map(|description| description.offered_workloads());
+        let offered =
+            adapter_files.iter().flat_map(|adapter_file| adapter_file.offered_workloads());
         let mut workloads = offered.chain(workloads::registry::workload(part));
         let Some(workload) = workloads.find(|workload| workload.name == part) else {
             let own = last.offered_workloads().into_iter().map(|workload| workload.name);
@@ -76,12 +80,12 @@ fn check_described(spec: &RunSpec, descriptions: &[&Adapter]) -> Result<(), BadU
         }
     }
     let settings = spec.settings.as_deref().unwrap_or_default();
-    let parse = |description: &Adapter| Settings::parse(settings, description.settings());
-    if !descriptions.iter().any(|description| parse(description).is_ok()) {
+    let parse = |adapter_file: &Adapter| Settings::parse(settings, adapter_file.settings());
+    if !adapter_files.iter().any(|adapter_file| parse(adapter_file).is_ok()) {
         parse(last).map_err(|error| BadUsage(format!("--settings: {error}")))?;
     }
-    let check_setup = |description: &Adapter| spec.setup.check(description.parameters());
-    if !descriptions.iter().any(|description| check_setup(description).is_ok()) {
+    let check_setup = |adapter_file: &Adapter| spec.setup.check(adapter_file.parameters());
+    if !adapter_files.iter().any(|adapter_file| check_setup(adapter_file).is_ok()) {
         check_setup(last).map_err(|error| BadUsage(format!("--setup: {error}")))?;
     }
     Ok(())

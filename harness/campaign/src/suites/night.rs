@@ -134,7 +134,7 @@ impl Selection {
         let Some(shard) = spec.shard.shard else {
             return Ok(Selection { suite, skipped, shard: None, last_good });
         };
-        let system = subject.as_ref().map(|subject| subject.description.as_ref());
+        let system = subject.as_ref().map(|subject| subject.adapter_file.as_ref());
         let record = ShardRecord::new(&suite.name, shard, split::plan(&suite.cases), system);
         suite.cases = split::cases_of(shard, &suite.cases)?;
         Ok(Selection { suite, skipped, shard: Some(record), last_good })
@@ -149,8 +149,8 @@ impl Selection {
         let Selection { mut suite, mut skipped, shard, last_good } = self;
         let systems = Systems::read(&suite.cases, &spec.out)?;
         let accepted = systems.accepted(&spec.accepted)?;
-        let has_sealed = suite.cases.iter().any(|case| case.spec.is_sealed());
-        let machine = Machine::probe(has_sealed.then_some(&spec.out))?;
+        let has_simulated = suite.cases.iter().any(|case| case.spec.is_simulated());
+        let machine = Machine::probe(has_simulated.then_some(&spec.out))?;
         let mut untested = Untested::default();
         untested.waived.extend(spec.waivers.names().chain(suite.waive.iter().cloned()));
         skipped.extend(systems.fit_to(&machine, &mut suite.cases, &mut untested));
@@ -349,7 +349,7 @@ fn open(
 /// The default number of concurrent runs.
 fn default_jobs(cases: &[Case], cores: usize) -> usize {
     let limit = |case: &Case| {
-        if !case.spec.is_sealed() && case.spec.scenario.is_some() {
+        if !case.spec.is_simulated() && case.spec.scenario.is_some() {
             // A run at full speed keeps about four cores busy, and a scenario may ask for that.
             cores / 4
         } else {
@@ -379,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn an_external_cluster_is_known_by_its_description() {
+    fn an_external_cluster_is_known_by_its_adapter_file() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("cluster.toml");
         let is_external = |nodes: &str| {
@@ -396,9 +396,9 @@ mod tests {
     #[test]
     fn the_nightly_suite_fits_into_an_hour_on_two_cores() {
         let cases = definition::load("nightly").unwrap().cases;
-        // A sealed run of the store takes less than half of its virtual time.
+        // A simulated run of the store takes less than half of its virtual time.
         let time = |case: &definition::Case| {
-            crate::suites::split::planned(case) / (1 + u32::from(case.spec.is_sealed()))
+            crate::suites::split::planned(case) / (1 + u32::from(case.spec.is_simulated()))
         };
         let all: Duration = cases.iter().map(time).sum();
         assert!(all / default_jobs(&cases, 2) as u32 <= Duration::from_secs(3600), "{all:?}");

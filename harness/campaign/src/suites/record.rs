@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::last_good::{self, CaseTurns};
 use super::regressions::Changes;
 use crate::acceptance::EntryReport;
-use crate::comparison::case_figures::CaseFigures;
+use crate::comparison::case_metrics::CaseMetrics;
 use crate::comparison::series::{Kind, SAMPLES_MIN};
 use crate::evaluation::{Campaign, CampaignFacts, Evaluation, ItemKind, Note};
 use crate::executor::run_record::RunRecord;
@@ -40,7 +40,7 @@ pub(crate) struct CaseRecord {
 }
 
 impl CaseRecord {
-    pub fn new(
+    pub(crate) fn new(
         workload: &str,
         faults: &str,
         own: &[String],
@@ -72,7 +72,7 @@ impl CaseRecord {
 
 /// The record of a suite.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct Record {
+pub(crate) struct Record {
     /// [`FORMAT`].
     pub(super) format: u32,
     pub(super) suite: String,
@@ -83,12 +83,12 @@ pub(super) struct Record {
     pub(super) version: String,
     /// The git commit of the working directory, which is usually that of the tested system.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) commit: Option<String>,
+    pub(crate) commit: Option<String>,
     pub(super) seed: u64,
     /// End time. None as long as the suite runs, or if it was stopped.
     pub(super) finished: Option<String>,
     pub(super) cases: Vec<CaseRecord>,
-    pub(super) runs: Vec<RunRecord>,
+    pub(crate) runs: Vec<RunRecord>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) skipped: Vec<Skipped>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -98,7 +98,8 @@ pub(super) struct Record {
     pub(super) coverage: Vec<CoverageCell>,
     /// By [`CaseRecord::id`]. Empty in the records of earlier releases.
     #[serde(default)]
-    pub(super) figures: BTreeMap<String, CaseFigures>,
+    #[serde(rename = "figures")]
+    pub(super) metrics: BTreeMap<String, CaseMetrics>,
     /// By [`CaseRecord::id`], with `--last-good`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) turns: BTreeMap<String, CaseTurns>,
@@ -114,10 +115,10 @@ pub(super) struct Record {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) sample_report: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) entries: Vec<EntryReport>,
+    pub(crate) entries: Vec<EntryReport>,
     /// The outcomes of all runs. While the suite runs, this is a copy that the driver updates at each save.
     #[serde(default)]
-    pub(super) campaign: Campaign,
+    pub(crate) campaign: Campaign,
 }
 
 /// A case that the system of `--adapter`, or this machine, cannot have.
@@ -196,10 +197,10 @@ impl Record {
         parts.join(", ")
     }
 
-    /// Whether it has figures, and could compare none of them.
+    /// Whether it has metrics, and could compare none of them.
     pub(super) fn lacks_baseline(&self) -> bool {
         self.finished.is_some()
-            && !self.figures.is_empty()
+            && !self.metrics.is_empty()
             && self.changes.compared == 0
             && !self.changes.options.new_baseline
     }
@@ -207,10 +208,10 @@ impl Record {
     /// `summary.md` of the night in this folder.
     pub(super) fn summary(&self, evaluation: &Evaluation, folder: &Path) -> JobSummary {
         let title = format!("Suite {}: {}", self.suite, self.headline(evaluation));
-        let figures = words::counted(self.changes.compared as u64, "metric");
+        let metrics = words::counted(self.changes.compared as u64, "metric");
         let Record { version, seed, .. } = self;
         let totals = format!(
-            "{}. {figures} had a baseline. Breakwater {version}, suite seed {seed}.",
+            "{}. {metrics} had a baseline. Breakwater {version}, suite seed {seed}.",
             self.totals()
         );
         evaluation.markdown(&title, &totals, folder)
@@ -253,12 +254,12 @@ impl Record {
     pub(super) fn failover_lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for case in self.cases.iter().filter(|case| case.has_option("scenario")) {
-            for (figure, series) in self.figures.get(&case.id).into_iter().flat_map(|it| &it.series)
+            for (metric, series) in self.metrics.get(&case.id).into_iter().flat_map(|it| &it.series)
             {
                 let times = series.at_best();
                 if series.kind == Kind::Failover && times.len() >= SAMPLES_MIN {
                     lines.push(format!(
-                        "{}: {figure}: median {} of {} faults, from {} to {}{}",
+                        "{}: {metric}: median {} of {} faults, from {} to {}{}",
                         case.id,
                         series.median_text(),
                         times.len(),
@@ -355,7 +356,7 @@ pub(super) mod fixtures {
             command: format!("harness --seed {seed}"),
             portable_command: None,
             summary: "every key has a legal order".to_owned(),
-            figures: None,
+            metrics: None,
             availability: Some(0.97),
             p99: Some(40_000_000),
             recovery: Some(300_000_000),
@@ -383,7 +384,8 @@ pub(super) mod fixtures {
             runs,
             ..Record::default()
         };
-        record.campaign = crate::suites::released::campaign_of_runs(&record, Path::new("/nowhere"));
+        record.campaign =
+            crate::stored::suite_run::campaign_of_runs(&record, Path::new("/nowhere"));
         record
     }
 }

@@ -1,6 +1,6 @@
-//! Compares the figures of a night with those of earlier nights. Pure.
+//! Compares the metrics of a night with those of earlier nights. Pure.
 //!
-//! A regression carries its baseline from night to night. So it stays until the figure is back or
+//! A regression carries its baseline from night to night. So it stays until the metric is back or
 //! the user begins a new baseline, even after `prune` has removed the last good night.
 
 use std::collections::BTreeSet;
@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::record::{NightRecord, Record};
 use super::{last_good, trends};
-use crate::comparison::case_figures::CaseFigures;
-use crate::comparison::nights::decisive_figures;
+use crate::comparison::case_metrics::CaseMetrics;
+use crate::comparison::nights::decisive_metrics;
 use crate::comparison::rule::Conditions;
 use crate::comparison::series::{Kind, NOT_SERVED, Series};
 use crate::comparison::turns::Pairs;
@@ -46,7 +46,7 @@ pub struct RegressionArgs {
 pub(super) struct Changes {
     #[serde(flatten)]
     pub(super) options: RegressionArgs,
-    /// The number of figures that had a baseline.
+    /// The number of metrics that had a baseline.
     pub(super) compared: usize,
     pub(super) regressions: Vec<Change>,
     /// The slowdowns that are too large to ignore, although the machine or the seed may have caused them.
@@ -58,11 +58,12 @@ pub(super) struct Changes {
     pub(super) ended: Vec<String>,
 }
 
-/// A figure that is worse than its baseline.
+/// A metric that is worse than its baseline.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Change {
     pub(super) case: String,
-    pub(super) figure: String,
+    #[serde(rename = "figure")]
+    pub(super) metric: String,
     baseline: Series,
     now: Series,
     /// As in the [`Conditions`] of the first night with the change.
@@ -88,7 +89,7 @@ impl Change {
 
     /// The line about its end.
     fn end(&self, now: &Series) -> String {
-        format!("{}: {} is {}", self.case, self.figure, now.median_text())
+        format!("{}: {} is {}", self.case, self.metric, now.median_text())
     }
 
     /// Such as `register kill: failover after kill went from 600 ms to 1.8 s (x 3.00)`.
@@ -107,9 +108,9 @@ impl Change {
 
     /// The title without the case.
     pub(super) fn amount(&self) -> String {
-        let Change { figure, baseline, now, .. } = self;
+        let Change { metric, baseline, now, .. } = self;
         let mut text =
-            format!("{figure} went from {} to {}", baseline.median_text(), now.median_text());
+            format!("{metric} went from {} to {}", baseline.median_text(), now.median_text());
         if now.kind != Kind::Unserved && baseline.median() > 0 && now.median() < NOT_SERVED {
             text += &format!(
                 " (x {:.2})",
@@ -155,7 +156,7 @@ impl Changes {
                 .next()
                 .map(|run| run.portable_command.as_ref().unwrap_or(&run.command).clone()),
             ..Item::new(
-                kind(format!("{}: {}", change.case, change.figure)),
+                kind(format!("{}: {}", change.case, change.metric)),
                 if self.options.fail_on_regression { exit } else { Exit::Valid },
                 change.title(),
             )
@@ -172,8 +173,8 @@ impl Changes {
         }))
     }
 
-    pub(super) fn regression(&self, case: &str, figure: &str) -> Option<&Change> {
-        self.regressions.iter().find(|change| change.case == case && change.figure == figure)
+    pub(super) fn regression(&self, case: &str, metric: &str) -> Option<&Change> {
+        self.regressions.iter().find(|change| change.case == case && change.metric == metric)
     }
 
     /// Compares the night `name` with the `earlier` nights, which are newest first.
@@ -187,10 +188,10 @@ impl Changes {
         if options.new_baseline {
             return changes;
         }
-        let figures = decisive_figures(&record.figures);
-        let not_run = CaseFigures::default();
-        for case in BTreeSet::from_iter(record.figures.keys().chain(record.turns.keys())) {
-            let tonight = record.figures.get(case).unwrap_or(&not_run);
+        let metrics = decisive_metrics(&record.metrics);
+        let not_run = CaseMetrics::default();
+        for case in BTreeSet::from_iter(record.metrics.keys().chain(record.turns.keys())) {
+            let tonight = record.metrics.get(case).unwrap_or(&not_run);
             let history = CaseHistory {
                 case,
                 tonight,
@@ -198,16 +199,16 @@ impl Changes {
                 record,
                 name,
             };
-            let turns = record.turns.get(case).map(|it| it.figures.clone()).unwrap_or_default();
-            for figure in BTreeSet::from_iter(tonight.series.keys().chain(turns.0.keys())) {
+            let turns = record.turns.get(case).map(|it| it.metrics.clone()).unwrap_or_default();
+            for metric in BTreeSet::from_iter(tonight.series.keys().chain(turns.0.keys())) {
                 let is_decided =
-                    turns.decide(figure, Conditions::between(tonight, tonight, figures)).is_some();
-                let was_from_turns = history.open(figure).is_some_and(|it| it.is_from_turns);
-                match turns.0.get(figure).filter(|it| {
+                    turns.decide(metric, Conditions::between(tonight, tonight, metrics)).is_some();
+                let was_from_turns = history.open(metric).is_some_and(|it| it.is_from_turns);
+                match turns.0.get(metric).filter(|it| {
                     is_decided || it.stays_undecided() || was_from_turns && it.is_worse().is_some()
                 }) {
-                    Some(pairs) => changes.add_turns(&history, figure, pairs),
-                    None => changes.add(&history, figure, figures),
+                    Some(pairs) => changes.add_turns(&history, metric, pairs),
+                    None => changes.add(&history, metric, metrics),
                 }
             }
         }
@@ -215,14 +216,14 @@ impl Changes {
         changes
     }
 
-    fn add_turns(&mut self, history: &CaseHistory<'_>, figure: &str, pairs: &Pairs) {
+    fn add_turns(&mut self, history: &CaseHistory<'_>, metric: &str, pairs: &Pairs) {
         self.compared += 1;
         let [baseline, now] = pairs.typical();
-        let open = history.open(figure);
+        let open = history.open(metric);
         // A night with an undecided slowdown was not good, so the slowdown keeps its first bad night.
         let change = open
-            .or_else(|| history.undecided(figure))
-            .map_or_else(|| history.change(figure, &baseline, &now), Change::ongoing);
+            .or_else(|| history.undecided(metric))
+            .map_or_else(|| history.change(metric, &baseline, &now), Change::ongoing);
         let change = Change { baseline, now, is_from_turns: true, ..change };
         if pairs.stays_undecided() && open.is_none() {
             self.undecided.push(change);
@@ -233,25 +234,25 @@ impl Changes {
         }
     }
 
-    fn add(&mut self, history: &CaseHistory<'_>, figure: &str, figures: usize) {
+    fn add(&mut self, history: &CaseHistory<'_>, metric: &str, metrics: usize) {
         let CaseHistory { case, tonight, .. } = *history;
-        let Some((now, last)) = tonight.series.get(figure).zip(history.measured(figure).next())
+        let Some((now, last)) = tonight.series.get(metric).zip(history.measured(metric).next())
         else {
             return;
         };
         self.compared += 1;
         let against =
-            |earlier: &EarlierCase<'_>| Conditions::between(earlier.figures, tonight, figures);
-        if let Some(open) = history.open(figure) {
+            |earlier: &EarlierCase<'_>| Conditions::between(earlier.metrics, tonight, metrics);
+        if let Some(open) = history.open(metric) {
             return self.follow(open, now, against(last));
         }
         let mut good = Vec::from_iter(
             history
-                .measured(figure)
-                .filter(|it| it.night.record.changes.regression(case, figure).is_none()),
+                .measured(metric)
+                .filter(|it| it.night.record.changes.regression(case, metric).is_none()),
         );
         // An undecided slowdown keeps its baseline, or the slow night would make the next night green.
-        if let Some(open) = history.undecided(figure).filter(|it| !it.is_from_turns)
+        if let Some(open) = history.undecided(metric).filter(|it| !it.is_from_turns)
             && now.is_clearly_worse_than(&open.baseline, against(last))
         {
             return self.add_clear_slowdown(history, Change { now: now.clone(), ..open.ongoing() });
@@ -261,18 +262,18 @@ impl Changes {
         }
         good.truncate(BASELINE_NIGHTS);
         let seeds =
-            BTreeSet::from_iter(good.iter().flat_map(|it| it.figures.seeds.iter().copied()));
+            BTreeSet::from_iter(good.iter().flat_map(|it| it.metrics.seeds.iter().copied()));
         let runs_with_other_seeds = tonight.runs_with_other_seeds(&seeds);
         let conditions = Conditions { runs_with_other_seeds, ..against(good[0]) };
-        let nightly = Vec::from_iter(good.iter().map(|it| &it.figures.series[figure]));
+        let nightly = Vec::from_iter(good.iter().map(|it| &it.metrics.series[metric]));
         let mut baseline = Series::new(now.kind, Vec::new());
         for (position, series) in nightly.iter().enumerate() {
-            // Sealed nights with one seed repeat their samples, which are then no further evidence.
+            // Simulated nights with one seed repeat their samples, which are then no further evidence.
             if !nightly[..position].contains(series) {
                 baseline.extend(series);
             }
         }
-        let change = Change { runs_with_other_seeds, ..history.change(figure, &baseline, now) };
+        let change = Change { runs_with_other_seeds, ..history.change(metric, &baseline, now) };
         if now.is_clearly_worse_than(&baseline, conditions) {
             self.add_clear_slowdown(history, change);
         } else if now.is_worse_than(&baseline, conditions) {
@@ -314,7 +315,7 @@ impl Changes {
 
 struct CaseHistory<'a> {
     case: &'a str,
-    tonight: &'a CaseFigures,
+    tonight: &'a CaseMetrics,
     /// Newest first.
     earlier: Vec<EarlierCase<'a>>,
     /// This night, and the name of its folder.
@@ -323,27 +324,27 @@ struct CaseHistory<'a> {
 }
 
 impl CaseHistory<'_> {
-    fn measured(&self, figure: &str) -> impl Iterator<Item = &EarlierCase<'_>> {
-        self.earlier.iter().filter(move |it| it.figures.series.contains_key(figure))
+    fn measured(&self, metric: &str) -> impl Iterator<Item = &EarlierCase<'_>> {
+        self.earlier.iter().filter(move |it| it.metrics.series.contains_key(metric))
     }
 
-    /// The regression that the figure had when it was last measured.
-    fn open(&self, figure: &str) -> Option<&Change> {
-        self.measured(figure).next()?.night.record.changes.regression(self.case, figure)
+    /// The regression that the metric had when it was last measured.
+    fn open(&self, metric: &str) -> Option<&Change> {
+        self.measured(metric).next()?.night.record.changes.regression(self.case, metric)
     }
 
     /// The undecided slowdown that the metric had when it was last measured.
-    fn undecided(&self, figure: &str) -> Option<&Change> {
-        let all = &self.measured(figure).next()?.night.record.changes.undecided;
-        all.iter().find(|it| it.case == self.case && it.figure == figure)
+    fn undecided(&self, metric: &str) -> Option<&Change> {
+        let all = &self.measured(metric).next()?.night.record.changes.undecided;
+        all.iter().find(|it| it.case == self.case && it.metric == metric)
     }
 
     /// A change that begins with this night.
-    fn change(&self, figure: &str, baseline: &Series, now: &Series) -> Change {
-        let last = self.measured(figure).next();
+    fn change(&self, metric: &str, baseline: &Series, now: &Series) -> Change {
+        let last = self.measured(metric).next();
         Change {
             case: self.case.to_owned(),
-            figure: figure.to_owned(),
+            metric: metric.to_owned(),
             baseline: baseline.clone(),
             now: now.clone(),
             runs_with_other_seeds: None,
@@ -359,8 +360,8 @@ impl CaseHistory<'_> {
             }),
             // A case that the budget left out has only interleaved runs, whose inputs are not recorded.
             inputs: last
-                .filter(|_| self.record.figures.contains_key(self.case))
-                .map(|it| changed_inputs(it.figures, self.tonight))
+                .filter(|_| self.record.metrics.contains_key(self.case))
+                .map(|it| changed_inputs(it.metrics, self.tonight))
                 .unwrap_or_default(),
             is_from_turns: false,
         }
@@ -369,19 +370,19 @@ impl CaseHistory<'_> {
 
 struct EarlierCase<'a> {
     night: &'a NightRecord,
-    figures: &'a CaseFigures,
+    metrics: &'a CaseMetrics,
 }
 
 /// The finished nights since the baseline began that ran the case in the same world, without another planted
 /// bug, and without a failure in a fault-free case.
 fn comparable<'a>(
     case: &str,
-    tonight: &CaseFigures,
+    tonight: &CaseMetrics,
     earlier: &'a [NightRecord],
 ) -> Vec<EarlierCase<'a>> {
-    let is_comparable = |figures: &&CaseFigures| {
-        let bug = figures.inputs.text("bug");
-        figures.inputs.is_sealed() == tonight.inputs.is_sealed()
+    let is_comparable = |metrics: &&CaseMetrics| {
+        let bug = metrics.inputs.text("bug");
+        metrics.inputs.is_simulated() == tonight.inputs.is_simulated()
             && (bug == "none" || bug == tonight.inputs.text("bug"))
     };
     let mut cases = Vec::new();
@@ -389,8 +390,8 @@ fn comparable<'a>(
         record.finished.is_some() && last_good::fault_free_cases(record).all(|it| it != Some(false))
     };
     for night in earlier.iter().filter(|night| is_sound(&night.record)) {
-        let figures = night.record.figures.get(case).filter(is_comparable);
-        cases.extend(figures.map(|figures| EarlierCase { night, figures }));
+        let metrics = night.record.metrics.get(case).filter(is_comparable);
+        cases.extend(metrics.map(|metrics| EarlierCase { night, metrics }));
         if night.record.changes.options.new_baseline {
             break;
         }
@@ -398,7 +399,7 @@ fn comparable<'a>(
     cases
 }
 
-fn changed_inputs(before: &CaseFigures, now: &CaseFigures) -> Vec<String> {
+fn changed_inputs(before: &CaseMetrics, now: &CaseMetrics) -> Vec<String> {
     let short = |value: &str| words::shorten(value, VALUE_LENGTH_MAX);
     // The labels of the nights have the version.
     let changes =
@@ -419,25 +420,25 @@ mod tests {
     const FAILING: RegressionArgs =
         RegressionArgs { fail_on_regression: true, new_baseline: false };
 
-    fn figures(world: &str, kind: Kind, ms: u64) -> CaseFigures {
-        let mut figures = CaseFigures::default();
-        figures.inputs.add(&[("world".to_owned(), world.to_owned())].into());
+    fn metrics(world: &str, kind: Kind, ms: u64) -> CaseMetrics {
+        let mut metrics = CaseMetrics::default();
+        metrics.inputs.add(&[("world".to_owned(), world.to_owned())].into());
         let samples = (0..12).map(|sample| ms * MS + sample).collect();
-        figures.series.insert("time".to_owned(), Series::new(kind, samples));
-        figures
+        metrics.series.insert("time".to_owned(), Series::new(kind, samples));
+        metrics
     }
 
-    fn sealed(ms: u64) -> CaseFigures {
-        figures("sealed", Kind::Failover, ms)
+    fn simulated(ms: u64) -> CaseMetrics {
+        metrics("sealed", Kind::Failover, ms)
     }
 
     /// Adds a night as the newest, through the form in which it is stored.
-    fn add(nights: &mut Vec<NightRecord>, figures: CaseFigures, options: RegressionArgs) -> Record {
+    fn add(nights: &mut Vec<NightRecord>, metrics: CaseMetrics, options: RegressionArgs) -> Record {
         let kill = case("register", "kill");
         let mut night = record(vec![kill.clone()], vec![run(&kill, 1, 0)]);
         let name = format!("night-{}", nights.len() + 1);
         night.version = format!("commit-{}", nights.len() + 1);
-        night.figures.insert(kill.id, figures);
+        night.metrics.insert(kill.id, metrics);
         night.changes = Changes::of(&name, &night, nights, options);
         let stored = serde_json::to_string(&night).unwrap();
         nights.insert(0, NightRecord { name, record: serde_json::from_str(&stored).unwrap() });
@@ -447,13 +448,13 @@ mod tests {
     #[test]
     fn every_summary_says_what_became_worse_by_how_much_and_since_when() {
         let mut nights = Vec::new();
-        add(&mut nights, sealed(600), FAILING);
+        add(&mut nights, simulated(600), FAILING);
         let summary = |night: &Record| night.summary(&night.evaluate(), "".as_ref());
-        let calm = summary(&add(&mut nights, sealed(610), FAILING));
+        let calm = summary(&add(&mut nights, simulated(610), FAILING));
         for word in ["slower", "worse", "regress", "longer"] {
             assert!(!calm.text().to_lowercase().contains(word), "{}", calm.text());
         }
-        let mut slow = add(&mut nights, sealed(900), FAILING);
+        let mut slow = add(&mut nights, simulated(900), FAILING);
         for text in [
             summary(&slow).text().to_owned(),
             slow.evaluate().terminal("".as_ref()),
@@ -476,24 +477,24 @@ mod tests {
     }
 
     #[test]
-    fn a_regression_outlasts_its_baseline_until_the_figure_is_back() {
+    fn a_regression_outlasts_its_baseline_until_the_metric_is_back() {
         let mut nights = Vec::new();
-        add(&mut nights, sealed(600), FAILING);
+        add(&mut nights, simulated(600), FAILING);
         for _ in 0..10 {
-            let night = add(&mut nights, sealed(900), FAILING);
+            let night = add(&mut nights, simulated(900), FAILING);
             assert!(night.changes.regressions[0].since.starts_with("night-2 "));
             nights.truncate(3);
         }
-        let fixed = add(&mut nights, sealed(620), FAILING).changes;
+        let fixed = add(&mut nights, simulated(620), FAILING).changes;
         assert!(!fixed.fails() && fixed.ended.len() == 1);
-        assert!(add(&mut nights, sealed(900), FAILING).changes.fails());
+        assert!(add(&mut nights, simulated(900), FAILING).changes.fails());
     }
 
     #[test]
     fn a_clear_slowdown_of_real_runs_gives_exit_code_2_until_it_is_decided() {
         let mut nights = Vec::new();
         let mut night = |ms, options| {
-            let night = add(&mut nights, figures("real", Kind::Latency, ms), options);
+            let night = add(&mut nights, metrics("real", Kind::Latency, ms), options);
             nights.truncate(1);
             night.evaluate()
         };
@@ -509,10 +510,10 @@ mod tests {
     #[test]
     fn interleaved_runs_keep_the_first_bad_night_of_an_undecided_slowdown() {
         let mut nights = Vec::new();
-        let real = |ms| figures("real", Kind::Latency, ms);
+        let real = |ms| metrics("real", Kind::Latency, ms);
         let [_, _, mut night] = [10, 45, 45].map(|ms| add(&mut nights, real(ms), FAILING));
         let turns = night.turns.entry(night.cases[0].id.clone()).or_default();
-        (0..20).for_each(|_| turns.figures.add(&real(10), &real(45)));
+        (0..20).for_each(|_| turns.metrics.add(&real(10), &real(45)));
         let changes = Changes::of("night-3", &night, &nights[1..], FAILING);
         let details = changes.regressions[0].details();
         assert!(details.contains("since night-2") && details.contains("in night-1"), "{details}");
@@ -522,21 +523,21 @@ mod tests {
     fn a_new_baseline_accepts_a_regression() {
         let mut nights = Vec::new();
         for ms in [600, 601, 602, 900] {
-            add(&mut nights, sealed(ms), FAILING);
+            add(&mut nights, simulated(ms), FAILING);
         }
         let accepting = RegressionArgs { new_baseline: true, ..FAILING };
-        assert!(!add(&mut nights, sealed(900), accepting).changes.fails());
-        assert!(!add(&mut nights, sealed(910), FAILING).changes.fails());
-        assert!(add(&mut nights, sealed(1_300), FAILING).changes.fails());
+        assert!(!add(&mut nights, simulated(900), accepting).changes.fails());
+        assert!(!add(&mut nights, simulated(910), FAILING).changes.fails());
+        assert!(add(&mut nights, simulated(1_300), FAILING).changes.fails());
     }
 
     #[test]
     fn the_latency_of_one_run_with_another_seed_is_only_mentioned() {
         let with_seeds = |seeds: &[u64]| {
             let night = |ms, seeds: &[u64]| {
-                let mut figures = figures("sealed", Kind::Latency, ms);
-                figures.seeds.extend(seeds);
-                figures
+                let mut metrics = metrics("sealed", Kind::Latency, ms);
+                metrics.seeds.extend(seeds);
+                metrics
             };
             let mut nights = Vec::new();
             add(&mut nights, night(3, &[1, 2]), FAILING);
@@ -551,8 +552,8 @@ mod tests {
     fn a_real_case_fails_by_its_failover_and_only_mentions_its_latency() {
         let after = |world, kind| {
             let mut nights = Vec::new();
-            add(&mut nights, figures(world, kind, 600), FAILING);
-            add(&mut nights, figures("real", kind, 1_200), FAILING).changes
+            add(&mut nights, metrics(world, kind, 600), FAILING);
+            add(&mut nights, metrics("real", kind, 1_200), FAILING).changes
         };
         assert!(after("real", Kind::Failover).fails());
         let latency = after("real", Kind::Latency);
@@ -571,15 +572,15 @@ mod tests {
                 let time =
                     |_| [20, 600, 3_000][rng.random_range(0..3)] * rng.random_range(MS..2 * MS);
                 let series = Series::new(Kind::Failover, (0..3 + case % 10).map(time).collect());
-                let mut figures = sealed(0);
-                figures.series.insert("time".to_owned(), series);
-                figures.plans.insert(number);
-                night.figures.insert(case.to_string(), figures);
+                let mut metrics = simulated(0);
+                metrics.series.insert("time".to_owned(), series);
+                metrics.plans.insert(number);
+                night.metrics.insert(case.to_string(), metrics);
             }
             night.changes = Changes::of(&number.to_string(), &night, &nights, FAILING);
             nights.insert(0, NightRecord { name: number.to_string(), record: night });
         }
-        // A regression is repeated until its figure is back, so the nights of its start count.
+        // A regression is repeated until its metric is back, so the nights of its start count.
         let regressions = nights.iter().flat_map(|night| &night.record.changes.regressions);
         let starts = std::collections::BTreeSet::from_iter(regressions.map(|change| &change.since));
         assert!(starts.len() <= 1, "{starts:?}");
@@ -589,7 +590,7 @@ mod tests {
     fn cpu_time_is_compared_on_one_model_of_processor() {
         let on = |processor: &str, ms| {
             let mut night =
-                CaseFigures { inputs: Default::default(), ..figures("real", Kind::Cpu, ms) };
+                CaseMetrics { inputs: Default::default(), ..metrics("real", Kind::Cpu, ms) };
             night.inputs.add(&[("processor".to_owned(), processor.to_owned())].into());
             night
         };

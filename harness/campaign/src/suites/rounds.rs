@@ -25,7 +25,7 @@ fn job(case: &Case, seed: u64) -> Job {
     }
     let mut job = Job::new(id, case.spec.clone(), seed, format!("{name}-{seed}"));
     // Other runs would lower its throughput, and it would starve them.
-    job.is_alone = !case.spec.is_sealed() && case.spec.rate == 0.0;
+    job.is_alone = !case.spec.is_simulated() && case.spec.rate == 0.0;
     if case.record.has_option("seed") {
         job.spec.seed = case.spec.seed;
     }

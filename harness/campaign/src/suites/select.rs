@@ -57,7 +57,7 @@ fn reason_to_skip(case: &Case, is_built_in: bool) -> Result<Option<String>, BadU
     };
     let run = ResolvedRun::resolve(case.spec.clone())?;
     // The faults of a user's own suite are named on purpose.
-    if is_built_in && run.faults.iter().any(|kind| needs_kept_data(&run.description(), kind)) {
+    if is_built_in && run.faults.iter().any(|kind| needs_kept_data(&run.adapter_file(), kind)) {
         return Ok(Some(
             "the case restarts nodes or needs their disks, but the adapter file has `keeps-data \
              = false`"
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn built_in_limits_are_on_sealed_cases_and_never_reach_another_system() {
+    fn built_in_limits_are_on_simulated_cases_and_never_reach_another_system() {
         let folder = tempfile::tempdir().unwrap();
         let adapter = folder.path().join("mine.toml");
         std::fs::write(&adapter, MINE).unwrap();
@@ -121,7 +121,7 @@ mod tests {
             let mut suite = load(name).unwrap();
             let limited =
                 Vec::from_iter(suite.cases.iter().filter(|it| !it.spec.limits.is_empty()));
-            assert!(!limited.is_empty() && limited.iter().all(|case| case.spec.is_sealed()));
+            assert!(!limited.is_empty() && limited.iter().all(|case| case.spec.is_simulated()));
             for_system(&mut suite, &subject).unwrap();
             assert!(suite.cases.iter().all(|case| case.spec.limits.is_empty()));
         }

@@ -63,7 +63,7 @@ impl RunningSuite<'_> {
         let PlannedRun { job, mut plan } = PlannedRun::new(job, purpose);
         if let Some(subject) = self.systems.of(&job.spec) {
             combined::parts(&job.spec.workload)
-                .for_each(|it| plan.expected.expect(&subject.description, it, &job.name));
+                .for_each(|it| plan.expected.expect(&subject.adapter_file, it, &job.name));
         }
         PlannedRun { job, plan }
     }

@@ -36,7 +36,7 @@ pub(super) fn cases_of(shard: Shard, cases: &[Case]) -> Result<Vec<Case>, BadUsa
     Ok(own.into_iter().map(|position| cases[position].clone()).collect())
 }
 
-/// A text that is the same for shards of the same cases, wherever their description and scenarios are.
+/// A text that is the same for shards of the same cases, wherever their adapter file and scenarios are.
 pub(super) fn plan(cases: &[Case]) -> String {
     let text = |Case { record: case, .. }: &Case| {
         let arguments: Vec<_> = case

@@ -1,4 +1,4 @@
-//! The systems that the cases of a suite test, and all that follows from their descriptions.
+//! The systems that the cases of a suite test, and all that follows from their adapter files.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +25,7 @@ use crate::scheduling::ControlGroup;
 pub(super) struct Systems(BTreeMap<(String, Option<PathBuf>), Subject>);
 
 impl Systems {
-    /// Fails for a faulty description. The runs report a system that this build lacks.
+    /// Fails for a faulty adapter file. The runs report a system that this build lacks.
     pub(super) fn read(cases: &[Case], out: &Path) -> Result<Systems, BadUsage> {
         let mut all = BTreeMap::new();
         for Case { spec, .. } in cases {
@@ -49,12 +49,12 @@ impl Systems {
 
     /// Whether a case runs on a cluster that the harness does not start.
     pub(super) fn has_external(&self) -> bool {
-        self.all().any(|it| it.description.external.is_some())
+        self.all().any(|it| it.adapter_file.external.is_some())
     }
 
     pub(super) fn accepted(&self, file: &AcceptedFile) -> Result<Accepted, BadUsage> {
         let file = self.all().fold(file.clone(), |file, it| file.or_beside(it.adapter.as_deref()));
-        self.all().try_fold(file.read()?, |all, it| all.and_documented(&it.description))
+        self.all().try_fold(file.read()?, |all, it| all.and_documented(&it.adapter_file))
     }
 
     /// Takes out the cases that the machine cannot make, and notes what it lacks.
@@ -65,8 +65,8 @@ impl Systems {
         untested: &mut Untested,
     ) -> Vec<Skipped> {
         let impossible = cases.extract_if(.., |Case { spec, .. }| {
-            let Some(Subject { description, .. }) = self.of(spec) else { return false };
-            if !untested.check_run(machine, spec, description) {
+            let Some(Subject { adapter_file, .. }) = self.of(spec) else { return false };
+            if !untested.check_run(machine, spec, adapter_file) {
                 return true;
             }
             let mut kinds = faults(spec);
@@ -78,9 +78,9 @@ impl Systems {
             {
                 return false;
             }
-            let omitted = omitted_faults(description, &spec.faults);
+            let omitted = omitted_faults(adapter_file, &spec.faults);
             kinds.retain(|kind| {
-                missing_fault(description, kind).is_none()
+                missing_fault(adapter_file, kind).is_none()
                     && !omitted.contains(kind)
                     && !untested.check_fault(machine, spec, kind)
             });
@@ -100,7 +100,7 @@ impl Systems {
             let is_own =
                 |spec: &&RunSpec| self.of(spec).is_some_and(|it| it.name() == subject.name());
             let own = || cases.iter().map(|case| &case.spec).filter(is_own);
-            let mut baseline = ExperimentSpace::new(&subject.description);
+            let mut baseline = ExperimentSpace::new(&subject.adapter_file);
             baseline.restrict_faults(&Vec::from_iter(own().flat_map(faults).map(|kind| kind.name)));
             let used = BTreeSet::from_iter(own().flat_map(|spec| baseline.settings_of(spec)));
             for (name, _) in &used {
@@ -125,7 +125,7 @@ impl Systems {
             let parts = [system, spec.world.to_string()].into_iter().chain(spec.settings.clone());
             let setting = Vec::from_iter(parts).join(", ");
             let new = ControlGroup {
-                system: &subject.description,
+                system: &subject.adapter_file,
                 setting: setting.clone(),
                 specs: Vec::new(),
                 tests_disks: false,

@@ -138,7 +138,7 @@ impl Checklist {
         Halted
     }
 
-    /// Names a part that the description lacks, with its use.
+    /// Names a part that the adapter file lacks, with its use.
     pub(super) fn absent(&self, part: &str, benefit: &str) {
         print_entry("absent", part, benefit);
     }

@@ -12,12 +12,12 @@ use super::checklist::Checklist;
 /// The table of `doctor` without a system.
 pub(super) fn table() -> anyhow::Result<String> {
     let machine = Machine::probe(Some(&std::env::temp_dir()))?;
-    let sealed = machine
-        .without_sealed_world
+    let simulated = machine
+        .without_simulation
         .map_or("yes".to_owned(), |MissingCapability { reason, remedy }| {
             format!("no   {reason}\n{:25}enable: {remedy}", "")
         });
-    Ok(format!("{:20}{sealed}\n{}", "simulation", platform::doctor(&machine.capabilities)))
+    Ok(format!("{:20}{simulated}\n{}", "simulation", platform::doctor(&machine.capabilities)))
 }
 
 /// Names the worlds and faults that this system cannot have here. Returns whether its nodes can run.
@@ -27,7 +27,7 @@ pub(super) fn check(
     spec: &RunSpec,
 ) -> anyhow::Result<bool> {
     let folder = std::env::temp_dir();
-    let machine = Machine::probe(system.sealed_refusal().is_none().then_some(&folder))?;
+    let machine = Machine::probe(system.simulated_refusal().is_none().then_some(&folder))?;
     let mut untested = Untested::default();
     untested.check_run(&machine, &spec.clone().world(World::Sealed), system);
     let can_run = untested.check_run(&machine, spec, system);

@@ -1,4 +1,4 @@
-//! The subcommand `doctor`: tests the machine, or each part of the description of a system.
+//! The subcommand `doctor`: tests the machine, or each part of the adapter file of a system.
 //!
 //! ```text
 //! file, version ──> for each workload a new cluster: trial (start) ──> a short run
@@ -85,23 +85,23 @@ impl DoctorArgs {
         self.system.as_deref().unwrap_or(DEFAULT_SYSTEM)
     }
 
-    fn nodes(&self, description: &Adapter) -> u16 {
-        let of_file = description.run_options().find(|(name, _)| *name == "nodes");
+    fn nodes(&self, adapter_file: &Adapter) -> u16 {
+        let of_file = adapter_file.run_options().find(|(name, _)| *name == "nodes");
         self.nodes.or_else(|| of_file?.1.parse().ok()).unwrap_or(3)
     }
 
     /// The options of a run of this workload, without faults.
-    fn run_options(&self, workload: &str, description: &Adapter) -> Result<ResolvedRun, BadUsage> {
+    fn run_options(&self, workload: &str, adapter_file: &Adapter) -> Result<ResolvedRun, BadUsage> {
         let spec = self.adapter.as_ref().map_or_else(RunSpec::default, RunSpec::new);
-        let spec = spec.workload(workload).faults("none").nodes(self.nodes(description)).seed(1);
+        let spec = spec.workload(workload).faults("none").nodes(self.nodes(adapter_file)).seed(1);
         // Fewer keys need fewer clients, and two show a client that ignores the key.
         let mut spec = spec.out(&self.out).system(self.system()).platform(self.platform).keys(2);
         spec.adapter.clone_from(&self.adapter);
         spec.settings.clone_from(&self.settings);
         spec.programs.clone_from(&self.programs);
         spec.without_operations =
-            description.hunt().options.get("without-operations").map(|names| names.join(","));
-        if description.has_own_load() {
+            adapter_file.hunt().options.get("without-operations").map(|names| names.join(","));
+        if adapter_file.has_own_load() {
             // This control begins by running each test command once.
             let workload = ResolvedRun::resolve(spec.clone())?.first().workload;
             return ResolvedRun::resolve(controls::of_workload(workload, &spec, true)?);
@@ -121,31 +121,31 @@ pub fn run(args: &DoctorArgs) -> anyhow::Result<Tally> {
     if let Some(folder) = &args.programs {
         systems::use_programs(folder);
     }
-    let description = match Subject::resolve(args.system(), args.adapter.as_deref(), &args.out) {
-        Ok(subject) => subject.description,
+    let adapter_file = match Subject::resolve(args.system(), args.adapter.as_deref(), &args.out) {
+        Ok(subject) => subject.adapter_file,
         Err(BadUsage(reason)) if args.adapter.is_some() => {
             checklist.fail("file", Failure::new(reason));
             return Ok(Exit::BadUsage.into());
         }
         Err(unknown_system) => return Err(unknown_system.into()),
     };
-    campaign::acceptance::documented(&description)?;
-    let workloads = words::counted(description.offered_workloads().len() as u64, "workload");
-    checklist.pass("file", &format!("the system {} with {workloads}", description.name()));
-    description.remarks().iter().for_each(|remark| checklist.note("file", remark));
-    if description.translation().is_some() || description.has_own_load() {
-        description.roles().iter().for_each(|role| checklist.note("role", role));
+    campaign::acceptance::documented(&adapter_file)?;
+    let workloads = words::counted(adapter_file.offered_workloads().len() as u64, "workload");
+    checklist.pass("file", &format!("the system {} with {workloads}", adapter_file.name()));
+    adapter_file.remarks().iter().for_each(|remark| checklist.note("file", remark));
+    if adapter_file.translation().is_some() || adapter_file.has_own_load() {
+        adapter_file.roles().iter().for_each(|role| checklist.note("role", role));
     }
-    if !machine::check(&checklist, &description, &RunSpec::default().platform(args.platform))? {
+    if !machine::check(&checklist, &adapter_file, &RunSpec::default().platform(args.platform))? {
         output::result("\nnot tried: this machine cannot run the system\n");
         return Ok(Verdict::Unknown.into());
     }
-    let folder = match check_version(&mut checklist, &description, args.nodes(&description)) {
-        Ok(()) => Some(try_clusters(args, &description, &mut checklist)?),
+    let folder = match check_version(&mut checklist, &adapter_file, args.nodes(&adapter_file)) {
+        Ok(()) => Some(try_clusters(args, &adapter_file, &mut checklist)?),
         Err(Halted) => None,
     };
-    if description.external.is_none() {
-        search_hints::name_lacks(&mut checklist, &description);
+    if adapter_file.external.is_none() {
+        search_hints::name_lacks(&mut checklist, &adapter_file);
     }
     checklist.print_optional();
     let (verdict, summary) = checklist.summary();
@@ -164,18 +164,18 @@ pub fn run(args: &DoctorArgs) -> anyhow::Result<Tally> {
 
 fn check_version(
     checklist: &mut Checklist,
-    description: &Adapter,
+    adapter_file: &Adapter,
     nodes: u16,
 ) -> Result<(), Halted> {
-    let defaults = Settings::parse("", description.settings()).unwrap_or_default();
+    let defaults = Settings::parse("", adapter_file.settings()).unwrap_or_default();
     // The options of a run report the refusal of settings.
     if let Err(error @ (Unsupported::NotInstalled { .. } | Unsupported::TooOld { .. })) =
-        description.check_run(&defaults, nodes)
+        adapter_file.check_run(&defaults, nodes)
     {
         return Err(checklist.fail("version", Failure::new(error)));
     }
-    match description.version().unwrap_or_default().as_str() {
-        "" if description.is_built_in() || description.external.is_some() => {}
+    match adapter_file.version().unwrap_or_default().as_str() {
+        "" if adapter_file.is_built_in() || adapter_file.external.is_some() => {}
         "" => checklist.optional("version"),
         version => checklist.pass("version", version),
     }
@@ -185,19 +185,20 @@ fn check_version(
 /// Returns the folder with the logs.
 fn try_clusters(
     args: &DoctorArgs,
-    description: &Adapter,
+    adapter_file: &Adapter,
     checklist: &mut Checklist,
 ) -> anyhow::Result<PathBuf> {
-    let offered = || description.offered_workloads().iter().map(|workload| workload.name).collect();
+    let offered =
+        || adapter_file.offered_workloads().iter().map(|workload| workload.name).collect();
     let workloads: Vec<&str> = args
         .workload
         .as_deref()
         .map_or_else(offered, |names| runner::run::combined::parts(names).collect());
-    let runs = workloads.iter().map(|workload| args.run_options(workload, description));
+    let runs = workloads.iter().map(|workload| args.run_options(workload, adapter_file));
     let runs = runs.collect::<Result<Vec<_>, _>>()?;
     // The seed chooses the sequence of a template's commands.
     let for_each_sequence = |run: ResolvedRun| {
-        let sequences = description.command_sequences(run.first().workload.name).len().max(1);
+        let sequences = adapter_file.command_sequences(run.first().workload.name).len().max(1);
         (1..=sequences as u64).map(move |seed| ResolvedRun { seed, ..run.clone() })
     };
     let runs = Vec::from_iter(runs.into_iter().flat_map(for_each_sequence));
@@ -221,7 +222,7 @@ fn try_clusters(
         }
     }
     // After a failure, the logs would only repeat it.
-    if tried.is_ok() && description.external.is_none() {
+    if tried.is_ok() && adapter_file.external.is_none() {
         trials.try_controls()?;
         let Seen { findings, errors, agreements, .. } = std::mem::take(&mut trials.seen);
         let _ = trials.checklist.check("logs", || check_logs(&findings, &errors));
@@ -302,7 +303,7 @@ impl Trials<'_> {
     fn list_run(&mut self, trial: &Trial, tried: &Tried) -> Result<(), Halted> {
         let Trials { checklist, seen, .. } = self;
         let name = trial.options.first().workload.name;
-        let works = match trial.description.has_own_load() {
+        let works = match trial.adapter_file.has_own_load() {
             true => operations::list_commands(checklist, trial, tried, &mut seen.listed),
             false => checklist
                 .check(&format!("workload {name}"), || operations::check_workload(trial, tried)),
@@ -313,7 +314,7 @@ impl Trials<'_> {
         for check in &tried.results.checks {
             let part = match checks::kind(&check.name) {
                 CLUSTER => CLUSTER,
-                TERMS if trial.description.has_true_terms() == Some(true) => "client.true-terms",
+                TERMS if trial.adapter_file.has_true_terms() == Some(true) => "client.true-terms",
                 AGREEMENT => {
                     seen.agreements.push(check.clone());
                     continue;
@@ -376,7 +377,7 @@ impl Trials<'_> {
 }
 
 fn try_running_cluster(checklist: &mut Checklist, trial: &Trial) -> Result<(), Halted> {
-    if !trial.is_external() || trial.description.has_digest() {
+    if !trial.is_external() || trial.adapter_file.has_digest() {
         nodes::check_digest(checklist, trial);
     }
     if !trial.is_external() {

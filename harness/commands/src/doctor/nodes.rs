@@ -24,7 +24,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) fn check_digest(checklist: &mut Checklist, trial: &Trial) {
     let addresses = trial.cluster.addresses();
-    if !trial.description.tells_states() {
+    if !trial.adapter_file.tells_states() {
         return checklist.optional("replica.digest");
     }
     if addresses.len() == 1 {
@@ -43,7 +43,7 @@ fn compare_replicas(trial: &Trial) -> Result<String, Failure> {
             let reason = trial.system.replica_failure();
             let failure =
                 Failure::new(format!("{node}: {}", reason.as_deref().unwrap_or("no answer")));
-            return Err(if trial.description.has_digest() {
+            return Err(if trial.adapter_file.has_digest() {
                 failure.hint("the command must print `POSITION DIGEST`, such as `1847 9f2c`")
             } else {
                 trial.with_log(failure, node)
@@ -75,13 +75,13 @@ fn compare_replicas(trial: &Trial) -> Result<String, Failure> {
 
 /// A run confirms an upgrade by the versions that the nodes report, or else by their programs.
 pub(super) fn check_running_version(checklist: &mut Checklist, trial: &Trial) {
-    if trial.description.upgrade_program().is_none() && !trial.description.has_node_image() {
+    if trial.adapter_file.upgrade_program().is_none() && !trial.adapter_file.has_node_image() {
         return checklist.optional("upgrade");
     }
     let node = trial.first_served();
     match trial.block_on(trial.system.running_version(trial.cluster.address(node))) {
         Some(version) => checklist.pass("version.running", &format!("{node} runs {version}")),
-        None if trial.description.has_running_version() => {
+        None if trial.adapter_file.has_running_version() => {
             let failure = Failure::new(format!("the command gives no version for {node}"))
                 .hint("it must exit with 0, and print text that `version.pattern` matches");
             checklist.fail("version.running", failure);
@@ -148,7 +148,7 @@ fn start_again(trial: &Trial, node: NodeId) -> Result<(), Failure> {
     })
 }
 
-/// Gives each administrative command of the description, and installs and heals each other fault.
+/// Gives each administrative command of the adapter file, and installs and heals each other fault.
 pub(super) fn check_own_faults(checklist: &mut Checklist, trial: &Trial) -> Result<(), Halted> {
     let faults = trial.system.own_faults();
     if faults.is_empty() {

@@ -82,7 +82,7 @@ async fn add_writes(trial: &Trial, node: NodeId) {
     const OPERATIONS: usize = 20;
     let ResolvedRun { concurrency, seed, spec, .. } = &trial.options;
     let options = GeneratorOptions { concurrency: *concurrency, keys: 1, seed: *seed };
-    let mut generator = trial.description.generator(trial.options.first().workload, &options);
+    let mut generator = trial.adapter_file.generator(trial.options.first().workload, &options);
     let mut client = trial.client(node);
     let send = async {
         for _ in 0..OPERATIONS {
@@ -99,7 +99,7 @@ fn snapshot(trial: &Trial) -> Result<String, Failure> {
     let taken = trial.retry(EFFECT_TIMEOUT, || {
         // A system may refuse a snapshot until there are new writes, which a run always has.
         give(trial, AdminAction::Snapshot { node }).inspect_err(|_| {
-            if !trial.description.has_own_load() {
+            if !trial.adapter_file.has_own_load() {
                 trial.block_on(add_writes(trial, node));
             }
         })

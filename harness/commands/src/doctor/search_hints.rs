@@ -1,4 +1,4 @@
-//! The parts of a description that give `hunt` more to find.
+//! The parts of an adapter file that give `hunt` more to find.
 
 use systems::{Adapter, Operator, OwnFault};
 
@@ -7,27 +7,28 @@ use super::checklist::Checklist;
 /// The setting that makes snapshots and compaction frequent, by convention.
 const LIMITS: &str = "limits";
 
-pub(super) fn name_lacks(checklist: &mut Checklist, description: &Adapter) {
-    lacks(description).into_iter().for_each(|part| checklist.optional(part));
-    if description.has_process_per_client() {
+pub(super) fn name_lacks(checklist: &mut Checklist, adapter_file: &Adapter) {
+    lacks(adapter_file).into_iter().for_each(|part| checklist.optional(part));
+    if adapter_file.has_process_per_client() {
         checklist.optional("client.concurrent");
     }
     for name in ["nodes", "without-operations"] {
-        let is_general = description.run_options().any(|(own, _)| own == name);
-        let values = description.hunt().options.get(name).filter(|_| !is_general);
-        if !description.is_built_in() && values.is_some_and(|it| it.len() == 1 || name != "nodes") {
+        let is_general = adapter_file.run_options().any(|(own, _)| own == name);
+        let values = adapter_file.hunt().options.get(name).filter(|_| !is_general);
+        if !adapter_file.is_built_in() && values.is_some_and(|it| it.len() == 1 || name != "nodes")
+        {
             checklist.optional(&format!("options.{name}"));
         }
     }
 }
 
-fn lacks(description: &Adapter) -> Vec<&'static str> {
-    let drawn = description.drawn_settings();
+fn lacks(adapter_file: &Adapter) -> Vec<&'static str> {
+    let drawn = adapter_file.drawn_settings();
     let has_guarantee = drawn.iter().any(|(name, _)| *name != LIMITS);
     let has_limits = drawn.iter().any(|(name, _)| *name == LIMITS)
-        || description.uses_option("snapshot_entries");
-    let has_maintenance = description.own_faults().iter().any(OwnFault::is_administrative)
-        || description.has_operator(Operator::Snapshot);
+        || adapter_file.uses_option("snapshot_entries");
+    let has_maintenance = adapter_file.own_faults().iter().any(OwnFault::is_administrative)
+        || adapter_file.has_operator(Operator::Snapshot);
     let lacks = [
         (!has_guarantee).then_some("settings.NAME.hunt"),
         (!has_limits).then_some("settings.limits.hunt"),
@@ -42,7 +43,7 @@ mod tests {
 
     #[test]
     fn only_the_missing_parts_are_named() {
-        let parts = |name| lacks(&systems::description(name).unwrap());
+        let parts = |name| lacks(&systems::adapter_file(name).unwrap());
         assert_eq!(parts("rabbitmq"), ["settings.NAME.hunt", "settings.limits.hunt", "fault.run"]);
         assert_eq!(parts("nats"), [""; 0]);
     }

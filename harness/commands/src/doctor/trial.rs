@@ -76,7 +76,7 @@ impl Stage {
 /// A cluster with the options of a run. Its methods block, unless they are `async`.
 pub(super) struct Trial {
     pub(super) options: ResolvedRun,
-    pub(super) description: Arc<Adapter>,
+    pub(super) adapter_file: Arc<Adapter>,
     pub(super) platform: Arc<dyn Platform>,
     pub(super) system: Arc<dyn System>,
     pub(super) cluster: Arc<Cluster>,
@@ -112,7 +112,7 @@ impl Trial {
         let (folder, info) = run::begin(&options, &chosen.why, chosen.platform.notes())?;
         let (system, cluster) = run::assemble(&options, chosen, &folder)?;
         Ok(Trial {
-            description: options.description(),
+            adapter_file: options.adapter_file(),
             options,
             platform: chosen.platform.clone(),
             system,
@@ -151,7 +151,7 @@ impl Trial {
     }
 
     pub(super) fn is_external(&self) -> bool {
-        self.description.external.is_some()
+        self.adapter_file.external.is_some()
     }
 
     pub(super) fn client(&self, node: NodeId) -> Box<dyn Client> {
@@ -210,7 +210,7 @@ impl Trial {
         match stage {
             Stage::Start => {
                 let nodes = words::counted(self.cluster.nodes().len() as u64, "node");
-                let services = self.description.legend().map(|legend| format!(" ({legend})"));
+                let services = self.adapter_file.legend().map(|legend| format!(" ({legend})"));
                 let seen = format!(
                     "{nodes} on the platform {}{}",
                     self.platform.name(),
@@ -218,8 +218,8 @@ impl Trial {
                 );
                 (!self.is_external()).then_some(seen)
             }
-            Stage::Init => self.description.has_init().then(|| "ended with status 0".to_owned()),
-            _ if self.description.has_own_load() => None,
+            Stage::Init => self.adapter_file.has_init().then(|| "ended with status 0".to_owned()),
+            _ if self.adapter_file.has_own_load() => None,
             Stage::Open => Some("for every node".to_owned()),
             Stage::Status => Some("every node answers".to_owned()),
             Stage::Leader => {
@@ -259,7 +259,7 @@ impl Trial {
 
     /// Whether an error comes from a client that works, and so is about its node.
     fn is_refusal(&self, error: &str) -> bool {
-        self.description.protocol().is_some() || ClientFailure::is_refusal(error)
+        self.adapter_file.protocol().is_some() || ClientFailure::is_refusal(error)
     }
 
     /// Says so if a node accepts no connection at the address that clients get.

@@ -136,7 +136,7 @@ pub fn run(args: &PartialSpec) -> anyhow::Result<Tally> {
 
 /// The runs of a system in a scenario. A system without [`WORKLOAD`] gets its first workload.
 fn spec(subject: &Subject, scenario: &str) -> Result<RunSpec, BadUsage> {
-    let offered = subject.description.offered_workloads();
+    let offered = subject.adapter_file.offered_workloads();
     let workload = offered.iter().find(|workload| workload.name == WORKLOAD).or(offered.first());
     let spec = RunSpec::from_scenario(scenario)?
         .workload(workload.map_or(WORKLOAD, |workload| workload.name));

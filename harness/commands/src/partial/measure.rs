@@ -9,7 +9,7 @@ use report::words;
 use serde::Serialize;
 use workloads::checker::Check;
 
-/// In place of a figure of a cell without any effect.
+/// In place of a metric of a cell without any effect.
 const NOT_MEASURED: &str = "not measured";
 
 /// The effects of the partition in one run.
@@ -38,8 +38,8 @@ impl Effect {
         let fault = run.faults.iter().find(|fault| fault.outcome == FaultOutcome::Installed);
         let times = fault.and_then(|fault| Some((fault.installed_time?, fault.healed_time?)));
         let Some((from, to)) = times else { return Ok(None) };
-        let figures = recorded_run::figures(&root.join(folder))?.unwrap_or_default();
-        let Some(outage) = figures.faults.iter().find_map(|fault| fault.write_outage) else {
+        let metrics = recorded_run::metrics(&root.join(folder))?.unwrap_or_default();
+        let Some(outage) = metrics.faults.iter().find_map(|fault| fault.write_outage) else {
             return Ok(None);
         };
         Ok(Some(Effect {

@@ -100,7 +100,7 @@ pub fn run(args: &FindingsSpec) -> anyhow::Result<Tally> {
 
 /// The rows for a user's system, moved to it.
 fn rows_on(subject: &Subject, all: Vec<Row>, only: &[String]) -> Result<Vec<Row>, BadUsage> {
-    let mut names = [Some(subject.name()), subject.description.protocol()].into_iter().flatten();
+    let mut names = [Some(subject.name()), subject.adapter_file.protocol()].into_iter().flatten();
     let like = names.find(|name| all.iter().any(|row| row.system == *name));
     let only = match (only, like) {
         ([], Some(like)) => vec![like.to_owned()],
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_description_gets_the_rows_of_its_protocol_or_the_chosen_ones() {
+    fn an_adapter_file_gets_the_rows_of_its_protocol_or_the_chosen_ones() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("my fork.toml");
         let rows_for = |client: &str, only: &[String]| {
@@ -254,12 +254,12 @@ mod tests {
     }
 
     #[test]
-    fn rows_can_run_in_a_sealed_world_unless_it_refuses_their_system() {
+    fn rows_can_run_in_a_simulation_unless_it_refuses_their_system() {
         let first = || rows().unwrap().remove(0);
         assert_eq!(first().in_world(World::Real).command().ok(), first().command().ok());
-        let sealed = first().in_world(World::Sealed);
-        assert!(sealed.command().unwrap().ends_with(" --world sealed"));
-        let refused = Row { system: "galera".to_owned(), ..sealed };
+        let simulated = first().in_world(World::Sealed);
+        assert!(simulated.command().unwrap().ends_with(" --world sealed"));
+        let refused = Row { system: "galera".to_owned(), ..simulated };
         assert!(cannot_run(&refused).unwrap().contains("`ss`"));
     }
 }

@@ -58,7 +58,7 @@ pub(super) fn find(root: &Path, path: &str) -> Result<Found, NotServed> {
 
 /// Other users of this machine can reach the server, and the files that a run has read may be private.
 fn is_public(name: &str) -> bool {
-    !name.starts_with('.') && name != runner::run::sealed_world::crate::run::records::KEPT_FILES
+    !name.starts_with('.') && name != runner::run::records::KEPT_FILES
 }
 
 /// The canonical path, if it is below `root`.

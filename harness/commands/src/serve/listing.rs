@@ -4,9 +4,9 @@ use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use campaign::executor::key_figures::KeyFigures;
+use campaign::executor::key_metrics::KeyMetrics;
 use parking_lot::Mutex;
-use report::figures::Figures;
+use report::metrics::Metrics;
 use report::recorded_run;
 use report::results::RunInfo;
 use runner::run::records::find_runs::find_runs;
@@ -38,7 +38,7 @@ pub(super) struct Ended {
     pub(super) exit_code: i32,
     pub(super) summary: String,
     /// Empty for a run of an earlier release, until `report` judges it again.
-    pub(super) figures: KeyFigures,
+    pub(super) metrics: KeyMetrics,
 }
 
 /// The part of `results.json` that the list needs.
@@ -46,7 +46,8 @@ pub(super) struct Ended {
 struct Found {
     exit_code: i32,
     summary: String,
-    figures: Option<Figures>,
+    #[serde(rename = "figures")]
+    metrics: Option<Metrics>,
 }
 
 /// Reads runs, and caches them until their files change.
@@ -93,7 +94,7 @@ fn read(root: &Path, folder: &Path) -> Option<Listed> {
     let ended = found.map(|found| Ended {
         exit_code: found.exit_code,
         summary: found.summary,
-        figures: found.figures.as_ref().map(KeyFigures::of).unwrap_or_default(),
+        metrics: found.metrics.as_ref().map(KeyMetrics::of).unwrap_or_default(),
     });
     Some(Listed {
         path: folder.strip_prefix(root).ok()?.to_string_lossy().into_owned(),
@@ -157,7 +158,7 @@ pub(super) mod tests {
             ended: Some(Ended {
                 exit_code,
                 summary: "A read was <stale>.".to_owned(),
-                figures: KeyFigures::default(),
+                metrics: KeyMetrics::default(),
             }),
         }
     }

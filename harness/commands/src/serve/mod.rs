@@ -19,5 +19,4 @@ mod query;
 mod router;
 
 pub use command::ServeArgs;
-pub(crate) use command::ServeError;
 pub use command::{run, serve};

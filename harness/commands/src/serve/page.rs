@@ -81,7 +81,7 @@ fn table(runs: &[&Listed]) -> Markup {
                             }
                         }
                         (verdict(run))
-                        @for text in ended.map(|ended| ended.figures.texts()).unwrap_or_default() {
+                        @for text in ended.map(|ended| ended.metrics.texts()).unwrap_or_default() {
                             td { (text.unwrap_or_default()) }
                         }
                         td.found { (ended.map_or("", |ended| ended.summary.as_str())) }

@@ -130,7 +130,13 @@ fn exported(site: &Path) -> anyhow::Result<Files> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use runner::run::records::own_files::tests::write;
+
+    fn write(root: &Path, files: &[&str]) {
+        for file in files.iter().map(|file| root.join(file)) {
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, "").unwrap();
+        }
+    }
 
     /// Exports these files, and returns those of the site without its marker.
     fn export(site: &Path, files: &[&str]) -> anyhow::Result<Vec<String>> {

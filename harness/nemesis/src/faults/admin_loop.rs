@@ -28,7 +28,7 @@ const KEPT_MAX: usize = 12;
 /// An operator command that is repeated.
 #[derive(Clone)]
 pub(super) struct AdminLoop {
-    /// The kind of fault, for the description.
+    /// The kind of fault, for the adapter file.
     pub(super) verb: &'static str,
     /// The commands that the system must have.
     pub(super) operator: Operator,

@@ -1,4 +1,4 @@
-//! The administrative commands of a description, such as a compaction, as the fault `command` gives
+//! The administrative commands of an adapter file, such as a compaction, as the fault `command` gives
 //! them.
 //!
 //! Other faults may make a command fail. So one that has not succeeded by the end of its step is tried

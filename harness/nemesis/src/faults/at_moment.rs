@@ -1,4 +1,4 @@
-//! Faults that begin at an event in a sealed world.
+//! Faults that begin at an event in a simulation.
 //!
 //! They are variants of `kill`, `power-loss`, `partition` and `pause` that only steps have, such as
 //! `all, after rename of n2: *.snap`. A run passes them to the tracer, and not to the injector, which
@@ -9,7 +9,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use rand_chacha::ChaCha8Rng;
-use sealed::triggers::{Effect, Scope, Strike, Trigger};
+use tracer::triggers::{Effect, Scope, Strike, Trigger};
 
 use super::{KILL, PARTITION, PAUSE, POWER_LOSS};
 use crate::context::{FaultContext, Installed, Skipped};

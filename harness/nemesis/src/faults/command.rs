@@ -1,4 +1,4 @@
-//! `command`: the `[[fault]]`s of a description.
+//! `command`: the `[[fault]]`s of an adapter file.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,8 +42,8 @@ const LIMIT: Duration = Duration::from_secs(30);
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 /// Characters of the output of a command that are kept.
 const OUTPUT_MAX: usize = 2_000;
-/// Ends the error of a fault that is not known to work in a sealed world.
-const SEALED_HINT: &str = " (a simulation has no other machines and no firewall; if the fault \
+/// Ends the error of a fault that is not known to work in a simulation.
+const SIMULATED_HINT: &str = " (a simulation has no other machines and no firewall; if the fault \
                            needs them, give it `sealed = false`)";
 
 /// The variant for the `[[fault]]` of this name; none for other kinds. See [`check_command`].
@@ -51,19 +51,19 @@ pub fn named_command(kind: &FaultKind, name: &str) -> Option<Arc<dyn Fault>> {
     (*kind == COMMAND).then(|| Arc::new(Command(name.to_owned())) as Arc<dyn Fault>)
 }
 
-/// Refuses a variant of `command` that a description with these faults does not have in this world.
+/// Refuses a variant of `command` that an adapter file with these faults does not have in this world.
 ///
 /// # Errors
 /// Fails with the reason, and a hint.
-pub fn check_command(faults: &[OwnFault], variant: &str, is_sealed: bool) -> Result<(), String> {
-    candidates(faults, variant, is_sealed).map(drop)
+pub fn check_command(faults: &[OwnFault], variant: &str, is_simulated: bool) -> Result<(), String> {
+    candidates(faults, variant, is_simulated).map(drop)
 }
 
 /// The faults from which a variant draws; at least one.
 fn candidates<'a>(
     faults: &'a [OwnFault],
     variant: &str,
-    is_sealed: bool,
+    is_simulated: bool,
 ) -> Result<Vec<&'a OwnFault>, String> {
     if faults.is_empty() {
         return Err("the file given by --adapter has no [[fault]]".to_owned());
@@ -77,9 +77,9 @@ fn candidates<'a>(
             names.join(", ")
         ));
     };
-    if is_sealed {
-        let has_sure_one = meant.iter().any(|fault| fault.is_drawn_sealed());
-        meant.retain(|fault| fault.works_sealed.unwrap_or(!has_sure_one));
+    if is_simulated {
+        let has_sure_one = meant.iter().any(|fault| fault.is_drawn_simulated());
+        meant.retain(|fault| fault.works_simulated.unwrap_or(!has_sure_one));
     }
     if meant.is_empty() {
         return Err(format!(
@@ -106,15 +106,15 @@ impl Fault for Command {
         record: &mut FaultRecord,
     ) -> Result<Installed, Skipped> {
         record.description = "command".to_owned();
-        let is_sealed = context.platform.name() == "sealed";
+        let is_simulated = context.platform.name() == "sealed";
         let faults = context.control.own_faults();
-        let candidates = candidates(&faults, &self.0, is_sealed)?;
+        let candidates = candidates(&faults, &self.0, is_simulated)?;
         let fault = candidates.choose(rng).expect("there is a candidate");
         record.description = format!("command: {}", fault.name);
         let Some(commands) = fault.commands.clone() else {
             return administrative::install(context, &fault.name, rng, record);
         };
-        let hint = if is_sealed && !fault.is_drawn_sealed() { SEALED_HINT } else { "" };
+        let hint = if is_simulated && !fault.is_drawn_simulated() { SIMULATED_HINT } else { "" };
         record.parameters = json!({ "name": fault.name });
         record.installed_time = Some(context.now());
         let mut seen = perform(&commands.install);
@@ -187,14 +187,15 @@ mod tests {
     }
 
     #[test]
-    fn a_sealed_world_prefers_the_faults_that_are_known_to_work_there() {
-        let fault = |name: &str, works_sealed| {
+    fn a_simulation_prefers_the_faults_that_are_known_to_work_there() {
+        let fault = |name: &str, works_simulated| {
             let mut fault = OwnFault::administrative(name);
-            fault.works_sealed = works_sealed;
+            fault.works_simulated = works_simulated;
             fault
         };
         let all = [fault("no", Some(false)), fault("open", None), fault("yes", Some(true))];
-        let names = |faults, variant, is_sealed| match candidates(faults, variant, is_sealed) {
+        let names = |faults, variant, is_simulated| match candidates(faults, variant, is_simulated)
+        {
             Ok(found) => Vec::from_iter(found.iter().map(|fault| fault.name.as_str())).join(" "),
             Err(reason) => reason,
         };

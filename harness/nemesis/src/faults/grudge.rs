@@ -57,7 +57,7 @@ pub(super) enum Direction {
     Outgoing,
 }
 
-/// Links to cut, with their description.
+/// Links to cut, with their adapter file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Grudge {
     /// Directed pairs whose packets are dropped.

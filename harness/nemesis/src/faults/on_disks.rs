@@ -158,7 +158,7 @@ impl Fault for OnDisks {
 }
 
 impl Symptom {
-    /// Looks for the symptom. Returns a description, and the probe that hangs if the disk is stuck.
+    /// Looks for the symptom. Returns an adapter file, and the probe that hangs if the disk is stuck.
     fn shows_on(self, disk: &Disk) -> Result<(String, Option<SyncProbe>), String> {
         let sync = || {
             let probe = disk.probe_sync().map_err(|error| error.to_string())?;
@@ -297,7 +297,7 @@ fn belongs_to_other_fault(node: NodeId, context: &FaultContext<'_>) -> bool {
     context.holds.was_taken_over(context.index, node) && context.held().contains(&node)
 }
 
-/// Starts a node that gave up on its disk by the deadline. Returns a description of its exit.
+/// Starts a node that gave up on its disk by the deadline. Returns an adapter file of its exit.
 fn bring_back(
     node: NodeId,
     done: DiskCounters,

@@ -246,7 +246,7 @@ impl LinkProbes<'_> {
 
 /// Counters of the network and of the nodes' kernels.
 #[derive(Debug, Clone, Copy, Default, Serialize)]
-pub struct Counts {
+pub(super) struct Counts {
     /// Packets carried by the switch.
     pub(super) carried: LinkCounters,
     /// TCP connections that nodes lost to a reset.

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use sealed::triggers::{Trigger, Whose};
+use tracer::triggers::{Trigger, Whose};
 
 use super::{KILL, PARTITION, PAUSE, POWER_LOSS, kill, partition, pause, power_loss};
 use crate::fault::{ClusterShape, Fault, FaultKind};

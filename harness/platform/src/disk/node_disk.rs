@@ -260,7 +260,7 @@ impl Disk {
         baseline: &Baseline,
         rng: &mut ChaCha8Rng,
     ) -> Result<DataLoss, PlatformError> {
-        // On the same file system as the data, also in a sealed world.
+        // On the same file system as the data, also in a simulation.
         let aside = self.device.content().join("removed");
         let loss = self.alter(|data| DataLoss::inflict(data, &aside, kind, baseline, rng))?;
         let loss = loss.ok_or_else(|| PlatformError::Unsupported("it has no data".to_owned()))?;
@@ -290,7 +290,7 @@ impl Disk {
         self.sync_all();
         let data = self.stored_data();
         let changed = change(&data).map_err(os("change a file in", &data));
-        // A sealed world records the changes of the harness too.
+        // A simulation records the changes of the harness too.
         self.sync_all();
         self.device.mount()?;
         changed

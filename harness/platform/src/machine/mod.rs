@@ -6,7 +6,7 @@
 //! /run/breakwater/run   the folder of the run, under a path that leaves room for Unix sockets
 //! ```
 //!
-//! `named` finds those entries. `mounts` arranges all of it on the platform `namespaces`; a sealed
+//! `named` finds those entries. `mounts` arranges all of it on the platform `namespaces`; a simulated
 //! world has mounts of its own.
 
 pub(crate) mod mounts;
@@ -31,7 +31,7 @@ const SHM: &str = "/dev/shm";
 /// In the namespaces of a run, /run is memory that ends with the run.
 const SHORT_RUN: &str = "/run/breakwater/run";
 
-/// The folder to which that path leads. Reading the link would take virtual time in a sealed world.
+/// The folder to which that path leads. Reading the link would take virtual time in a simulation.
 static LINKED_RUN: Mutex<Option<PathBuf>> = Mutex::new(None);
 
 /// Gives the folder of a run its short path. Requires the namespaces of the run.

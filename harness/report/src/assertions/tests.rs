@@ -95,7 +95,7 @@ fn the_terminal_warns_of_an_empty_file() {
     let facts = fixtures::facts();
     let checks = vec![fixtures::valid_check()];
     let events = fixtures::steady();
-    let recording = crate::figures::Recording::new(&run, &facts, &events, &[]);
+    let recording = crate::metrics::Recording::new(&run, &facts, &events, &[]);
     let judged = analysis::judge(Some(folder.path()), recording, checks);
     let shown = terminal::summary_of(&judged, "report.html", Colour::Never);
     let warning = "warning     No assertion was recorded, and assertions/n1-1.jsonl is empty";

@@ -9,7 +9,7 @@ use resources::Sample;
 use super::ReportInput;
 use super::fault_lanes::FaultLanes;
 use super::plot::{COLOURS, Frame, Size, px};
-use crate::figures::{Cost, Measurement, Period};
+use crate::metrics::{Cost, Measurement, Period};
 use crate::words;
 
 const PANELS: [(Cost, &str); 5] = [
@@ -37,7 +37,7 @@ pub(super) fn section(input: &ReportInput<'_>, measurement: &Measurement<'_>) ->
     if nodes.is_empty() {
         return html! {};
     }
-    let has_faults = !measurement.figures.faults.is_empty();
+    let has_faults = !measurement.metrics.faults.is_empty();
     html! {
         section #costs {
             h2 { "Costs" }
@@ -83,7 +83,7 @@ fn chart(
     size: Size,
 ) -> Markup {
     let windows = &input.results.fault_windows;
-    let end = windows.iter().map(|window| window.end).fold(measurement.figures.load_end, u64::max);
+    let end = windows.iter().map(|window| window.end).fold(measurement.metrics.load_end, u64::max);
     let frame = Frame { left: 66.0, ..Frame::new(size) }.during(input.facts.workload_start, end);
     let faults = FaultLanes::new(&frame, windows);
     let place = |row: usize| {

@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 
 use maud::{Markup, html};
 
-use crate::figures::{DueOperation, Measurement, Percentile, Phase, Row};
 use crate::html::plot::{Frame, LatencyScale, Size, colours, px};
+use crate::metrics::{DueOperation, Measurement, Percentile, Phase, Row};
 use crate::numbers::FaultWindow;
 use crate::words;
 
@@ -45,8 +45,8 @@ impl Distribution<'_> {
     }
 }
 
-/// Both figures, side by side, for these rows.
-pub(super) fn figures(
+/// Both metrics, side by side, for these rows.
+pub(super) fn metrics(
     measurement: &Measurement<'_>,
     rows: &[&Row],
     faults: &[FaultWindow],
@@ -69,11 +69,11 @@ pub(super) fn figures(
     let height = HEIGHT_MIN.max(HISTOGRAM_HEIGHT_MIN * all.len() as f64);
     html! {
         div.columns {
-            figure #histogram {
+            metric #histogram {
                 figcaption { "Latency histogram of each phase, and the share that failed or timed out" }
                 @for size in [Size::Half, Size::Narrow] { (histograms(&all, scale, size, height)) }
             }
-            figure #percentiles {
+            metric #percentiles {
                 figcaption { "Latency percentiles of each phase, up to the highest that its number of \
                      operations supports" }
                 (curves(&all, scale, Size::Half, height - 30.0))

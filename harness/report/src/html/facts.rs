@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use serde_json::Value;
 
 use crate::html::{ReportInput, evidence};
-use crate::results::{ABOUT_WORLD, DESCRIPTION, RunInfo};
+use crate::results::{ABOUT_WORLD, ADAPTER_FILE, RunInfo};
 use crate::words;
 
 /// Options that the harness gives to its own runs, and that its help does not list.
@@ -77,7 +77,7 @@ fn options_of(run: &RunInfo) -> Value {
     let mut options = run.options.clone();
     if let Value::Object(fields) = &mut options {
         fields.retain(|name, value| {
-            let is_hidden = name == DESCRIPTION || HIDDEN_OPTIONS.contains(&name.as_str());
+            let is_hidden = name == ADAPTER_FILE || HIDDEN_OPTIONS.contains(&name.as_str());
             !is_hidden && !run.ignores(name) && !value.as_array().is_some_and(Vec::is_empty)
         });
         fields.insert("seed".to_owned(), run.seed.into());
@@ -151,7 +151,7 @@ mod tests {
         assert_eq!(names("postgres"), ["nodes", "fsync", "seed"]);
         assert_eq!(names("etcd"), ["nodes", "seed"]);
         let mut described = RunInfo { options: options.clone(), ..crate::fixtures::run(&[]) };
-        described.options[DESCRIPTION] = serde_json::json!({ "ignores": ["shards"] });
+        described.options[ADAPTER_FILE] = serde_json::json!({ "ignores": ["shards"] });
         assert_eq!(
             Vec::from_iter(options_of(&described).as_object().unwrap().keys()),
             ["nodes", "fsync", "seed"]

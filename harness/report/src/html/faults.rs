@@ -3,21 +3,21 @@
 use maud::{Markup, html};
 use record::{FaultOutcome, FaultRecord};
 
-use crate::figures::{FaultFigures, Figures, Measurement, Outage};
 use crate::html::{ReportInput, evidence, fold};
+use crate::metrics::{FaultMetrics, Measurement, Metrics, Outage};
 use crate::words;
 
 /// A link to the row of a fault.
-pub(super) fn link(fault: &FaultFigures) -> Markup {
+pub(super) fn link(fault: &FaultMetrics) -> Markup {
     html! { a href={ "#fault-" (fault.index) } { (fault.kind) " " (fault.index) } }
 }
 
-pub(super) fn section(input: &ReportInput<'_>, figures: &Figures) -> Markup {
+pub(super) fn section(input: &ReportInput<'_>, metrics: &Metrics) -> Markup {
     if input.faults.is_empty() {
         return html! {};
     }
-    let has_leaders = figures.faults.iter().any(|fault| fault.leader.is_some());
-    let longest = [figures.longest_failover(), figures.longest_recovery()];
+    let has_leaders = metrics.faults.iter().any(|fault| fault.leader.is_some());
+    let longest = [metrics.longest_failover(), metrics.longest_recovery()];
     let longest = longest.iter().flatten().map(|outage| outage.time).fold(1, u64::max);
     let head = html! {
         tr {
@@ -31,7 +31,7 @@ pub(super) fn section(input: &ReportInput<'_>, figures: &Figures) -> Markup {
             th scope="row" { (record.index) }
             td.reason { (description(record)) }
             td.time data-label="Active" { (active(record)) }
-            @if let Some(fault) = figures.faults.iter().find(|fault| fault.index == record.index) {
+            @if let Some(fault) = metrics.faults.iter().find(|fault| fault.index == record.index) {
                 td.time data-label="Failover" {
                     (outage(fault.failover, longest, if fault.has_no_majority { "no healthy majority" } else { "not measured" }))
                     @if fault.ended_by_heal && fault.failover.is_some() { span.muted.below { "until the heal" } }
@@ -47,7 +47,7 @@ pub(super) fn section(input: &ReportInput<'_>, figures: &Figures) -> Markup {
     html! {
         section #faults {
             h2 { "Faults" }
-            @if let Some(asked) = figures.asked { p #asked { (words::sentence(&asked.to_string())) "." } }
+            @if let Some(asked) = metrics.asked { p #asked { (words::sentence(&asked.to_string())) "." } }
             (fold::table("stack faults", "faults", head, rows))
             p.note {
                 "Failover is the longest time in which no write succeeded on the healthy majority. Recovery \
@@ -98,7 +98,7 @@ fn outage(outage: Option<Outage>, longest: u64, missing: &str) -> Markup {
     }
 }
 
-fn leader(fault: &FaultFigures) -> Markup {
+fn leader(fault: &FaultMetrics) -> Markup {
     html! {
         @match (fault.leader_change, fault.leader) {
             (Some(change), _) => { (change.from) " → " (change.to) " " span.muted { "after " (words::duration(change.after)) } },
@@ -117,8 +117,8 @@ pub(super) fn episodes(measurement: &Measurement<'_>) -> Markup {
         tr { th { "Episode" } th { "Planned at" } th { "Faults" } th { "Longest failover" } th { "Longest recovery" } }
     };
     let rows = (1..).zip(starts).map(|(number, start)| {
-        let faults = measurement.figures.faults.iter().filter(|it| it.episode == Some(number));
-        let episode = Figures { faults: faults.cloned().collect(), ..Figures::default() };
+        let faults = measurement.metrics.faults.iter().filter(|it| it.episode == Some(number));
+        let episode = Metrics { faults: faults.cloned().collect(), ..Metrics::default() };
         let text = |outage: Option<Outage>| outage.map_or("–".to_owned(), |it| it.to_string());
         html! {
             tr {

@@ -4,7 +4,7 @@
 //! ```text
 //! page ── verdict, table of contents, the order of the sections
 //!  ├─ violation ── counterexample, anomaly   what broke, explained and drawn (lanes)
-//!  ├─ overview ── scatter, fault_lanes       the chart of the run, and its main figures
+//!  ├─ overview ── scatter, fault_lanes       the chart of the run, and its main metrics
 //!  ├─ cause                                  the code and the diagrams of a trace
 //!  ├─ faults, disks                          failover, recovery, episodes; lost bytes
 //!  ├─ service ── distribution                latency, availability and errors
@@ -19,7 +19,7 @@
 //! Invariants: `maud` escapes all values, which appear on the page only as text or attributes,
 //! never in the script or the style. Charts are SVG from this crate; the script adds only copying
 //! and the browser of the history. A content security policy forbids the page to load anything.
-//! Latency, availability, failover and recovery come from [`crate::figures`] alone. More operations
+//! Latency, availability, failover and recovery come from [`crate::metrics`] alone. More operations
 //! never make a page grow beyond a few megabytes.
 
 mod all_operations;
@@ -75,9 +75,9 @@ pub use recorded_faults::RecordedFaults;
 pub fn picture(check: &Check, faults: &[FaultWindow]) -> Markup {
     let check = crate::shown::check(check);
     let of_anomaly =
-        check.anomalies.first().map(|first| anomaly::figure(first, faults, 0, plot::Size::Wide));
+        check.anomalies.first().map(|first| anomaly::metric(first, faults, 0, plot::Size::Wide));
     let example = check.counterexamples.iter().find(|example| !example.operations.is_empty());
-    let of_example = || Some(counterexample::figure(example?, faults, 0, plot::Size::Wide));
+    let of_example = || Some(counterexample::metric(example?, faults, 0, plot::Size::Wide));
     of_anomaly.or_else(of_example).unwrap_or_default()
 }
 

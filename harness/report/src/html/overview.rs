@@ -1,17 +1,17 @@
-//! The run at a glance: one chart with faults, latency, load and leader, and the main figures.
+//! The run at a glance: one chart with faults, latency, load and leader, and the main metrics.
 
 use std::fmt::Write as _;
 use std::ops::Range;
 
 use maud::{Markup, html};
 
-use crate::figures::{
-    FaultFigures, Figures, Measurement, Operations, Outage, Outcome, Percentile, Phase, Scope,
-};
 use crate::html::fault_lanes::FaultLanes;
 use crate::html::plot::{Frame, LatencyScale, Size, nice_step, number, px};
 use crate::html::scatter::{self, Series};
 use crate::html::{ReportInput, roles};
+use crate::metrics::{
+    FaultMetrics, Measurement, Metrics, Operations, Outage, Outcome, Percentile, Phase, Scope,
+};
 use crate::words;
 
 /// The room for the heading of a panel.
@@ -69,7 +69,7 @@ impl Chart<'_> {
         // The final reads and the last fault can come after the load.
         let later = results.fault_windows.iter().map(|window| window.end);
         let later = later.chain(self.violation.as_ref().map(|span| span.end));
-        let end = later.fold(self.measurement.figures.load_end, u64::max);
+        let end = later.fold(self.measurement.metrics.load_end, u64::max);
         let frame = Frame::new(size).during(facts.workload_start, end);
         let faults = FaultLanes::new(&frame, &results.fault_windows);
         let height = if size == Size::Wide { 190.0 } else { 160.0 };
@@ -82,7 +82,7 @@ impl Chart<'_> {
             (faults.draw(last))
             (latency.heading("Latency of each operation"))
             (scatter::draw(&latency, self.scale, &self.measurement.operations))
-            (load.heading(&format!("Operations {} per second", counted_as(&self.measurement.figures))))
+            (load.heading(&format!("Operations {} per second", counted_as(&self.measurement.metrics))))
             (self.load(&load))
             (leaders.unwrap_or_default())
             @if let Some(span) = &self.violation { (violation_mark(&latency, span)) }
@@ -93,11 +93,11 @@ impl Chart<'_> {
 
     /// Stacked bars of the due operations.
     fn load(&self, frame: &Frame) -> Markup {
-        let Measurement { operations, figures, .. } = self.measurement;
-        let width = frame.x(figures.load_end) - frame.left;
+        let Measurement { operations, metrics, .. } = self.measurement;
+        let width = frame.x(metrics.load_end) - frame.left;
         let count =
             ((width / BAR_WIDTH_MIN) as usize).min(operations.len() / BAR_OPERATIONS_MIN).max(1);
-        let interval = figures.load_end.saturating_sub(frame.from).div_ceil(count as u64).max(1);
+        let interval = metrics.load_end.saturating_sub(frame.from).div_ceil(count as u64).max(1);
         let mut bars = vec![[0.0; LAYERS.len()]; count];
         for operation in operations {
             let layer = match operation.outcome {
@@ -131,9 +131,9 @@ impl Chart<'_> {
 }
 
 /// "scheduled", or "sent" if reads and writes lack the dropped operations, as in a run of an earlier release.
-fn counted_as(figures: &Figures) -> &'static str {
+fn counted_as(metrics: &Metrics) -> &'static str {
     let due = |operations: Operations| {
-        figures.row(&Scope::new(Phase::All, operations)).map_or(0, |row| row.due)
+        metrics.row(&Scope::new(Phase::All, operations)).map_or(0, |row| row.due)
     };
     if due(Operations::Reads) + due(Operations::Writes) < due(Operations::All) {
         "sent"
@@ -154,16 +154,16 @@ fn violation_mark(frame: &Frame, span: &Range<u64>) -> Markup {
     }
 }
 
-/// The main figures, and how to read the chart. A figure that the run lacks is left out.
-pub(super) fn main_figures(figures: &Figures) -> Markup {
-    let Some(whole) = figures.row(&Scope::default()) else { return html! {} };
-    let of_class = |operations| figures.row(&Scope::new(Phase::All, operations));
+/// The main metrics, and how to read the chart. A figure that the run lacks is left out.
+pub(super) fn main_metrics(metrics: &Metrics) -> Markup {
+    let Some(whole) = metrics.row(&Scope::default()) else { return html! {} };
+    let of_class = |operations| metrics.row(&Scope::new(Phase::All, operations));
     html! {
         dl.tiles {
             @for row in [Operations::Reads, Operations::Writes].into_iter().filter_map(of_class) {
                 div {
                     dt { "Successful " (row.scope.operations) }
-                    dd { (words::share(row.served, row.due)) small { "of " (words::count(row.due)) " " (counted_as(figures)) } }
+                    dd { (words::share(row.served, row.due)) small { "of " (words::count(row.due)) " " (counted_as(metrics)) } }
                 }
             }
             @for percentile in [Percentile::P50, Percentile::P99] {
@@ -178,12 +178,12 @@ pub(super) fn main_figures(figures: &Figures) -> Markup {
                 dt { "Failed or timed out" }
                 dd { (words::share(whole.due - whole.served, whole.due)) small { "of all operations" } }
             }
-            (longest("Longest write outage", figures, figures.write_outage, |fault| fault.write_outage))
-            (longest("Longest failover", figures, figures.longest_failover(), |fault| fault.failover))
-            (longest("Longest recovery", figures, figures.longest_recovery(), |fault| fault.recovery))
+            (longest("Longest write outage", metrics, metrics.write_outage, |fault| fault.write_outage))
+            (longest("Longest failover", metrics, metrics.longest_failover(), |fault| fault.failover))
+            (longest("Longest recovery", metrics, metrics.longest_recovery(), |fault| fault.recovery))
         }
         p.note {
-            @if let Some(majority) = figures.at_majority(Operations::All) {
+            @if let Some(majority) = metrics.at_majority(Operations::All) {
                 "A node that a fault has cut off cannot answer its clients. Of the operations that were \
                 sent to a healthy majority, " strong { (words::share(majority.served, majority.due)) } " succeeded. "
             }
@@ -193,14 +193,14 @@ pub(super) fn main_figures(figures: &Figures) -> Markup {
     }
 }
 
-/// An outage, with a link to the fault that has it as its `figure`.
+/// An outage, with a link to the fault that has it as its `metric`.
 fn longest(
     name: &str,
-    figures: &Figures,
+    metrics: &Metrics,
     outage: Option<Outage>,
-    figure: fn(&FaultFigures) -> Option<Outage>,
+    metric: fn(&FaultMetrics) -> Option<Outage>,
 ) -> Markup {
-    let fault = figures.faults.iter().find(|fault| figure(fault) == outage);
+    let fault = metrics.faults.iter().find(|fault| metric(fault) == outage);
     html! {
         @if let Some(outage) = outage {
             div { dt { (name) } dd {

@@ -7,7 +7,6 @@ use maud::{Markup, html};
 use workloads::checker::{Check, Verdict};
 
 use crate::exit_code::Exit;
-use crate::figures::{Figures, Measurement, Recording};
 use crate::html::document::document;
 use crate::html::plot::Size;
 use crate::html::violation::{self, Violation};
@@ -15,6 +14,7 @@ use crate::html::{
     ReportInput, all_operations, cause, checks, commands, disks, evidence, facts, faults, logs,
     overview, service,
 };
+use crate::metrics::{Measurement, Metrics, Recording};
 use crate::numbers::RecoveryOutcome;
 use crate::terminal::headline;
 use crate::trace::Trace;
@@ -38,7 +38,7 @@ struct Part {
     body: Markup,
 }
 
-/// The same with the figures of the run, and the trace and the output of commands in its folder.
+/// The same with the metrics of the run, and the trace and the output of commands in its folder.
 pub(crate) fn render_with(
     input: &ReportInput<'_>,
     measurement: &Measurement<'_>,
@@ -48,7 +48,7 @@ pub(crate) fn render_with(
     let trace = trace.as_ref();
     let commands = folder.map(|run| commands::section(run, input.facts.began_at.unwrap_or(0)));
     let ReportInput { run, results, .. } = input;
-    let figures = &measurement.figures;
+    let metrics = &measurement.metrics;
     let invalid = results.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
     let invalid = Vec::from_iter(invalid.map(shown::check));
     let violations = Violation::all(&invalid, Some(&results.fault_windows));
@@ -58,11 +58,11 @@ pub(crate) fn render_with(
         part("overview", "Overview", first_screen(input, measurement, &invalid, &violations)),
         part("cause", "Cause", trace.map(traced_cause).unwrap_or_default()),
         part("commands", "Test commands", commands.unwrap_or_default()),
-        part("faults", "Faults", faults::section(input, figures)),
+        part("faults", "Faults", faults::section(input, metrics)),
         part("disks", "Power losses", disks::section(input)),
         part("latency", "Latency and availability", service::latency(input, measurement)),
         part("costs", "Costs", super::costs::section(input, measurement)),
-        part("errors", "Errors", service::errors(figures)),
+        part("errors", "Errors", service::errors(metrics)),
         part("episodes", "Episodes", faults::episodes(measurement)),
         part("checks", "Checks", checks::section(results)),
         part("coverage", "Coverage", faults::coverage(input)),
@@ -75,7 +75,7 @@ pub(crate) fn render_with(
     let can_be_traced = trace.is_none() && !invalid.is_empty() && run.world == "sealed";
     let body = html! {
         main {
-            (hero(input, figures, !violations.is_empty()))
+            (hero(input, metrics, !violations.is_empty()))
             nav aria-label="Contents" { @for part in &parts { a href={ "#" (part.id) } { (part.name) } } }
             @for (position, part) in parts.iter().enumerate() {
                 (part.body)
@@ -97,21 +97,21 @@ fn first_screen(
     invalid: &[Check],
     violations: &[Violation<'_>],
 ) -> Markup {
-    let figures = &measurement.figures;
-    let main_figures = html! { (overview::main_figures(figures)) (caveats(input, &figures.notes)) };
+    let metrics = &measurement.metrics;
+    let main_metrics = html! { (overview::main_metrics(metrics)) (caveats(input, &metrics.notes)) };
     html! {
         section #overview {
             @if let [first, others @ ..] = violations {
                 div.columns {
                     div { h2 { (first.heading()) } (first.story(Size::Half)) }
-                    div { (overview::chart(input, measurement, first.span(), Size::Half)) (main_figures) }
+                    div { (overview::chart(input, measurement, first.span(), Size::Half)) (main_metrics) }
                 }
                 (summary(input))
                 (first.details())
                 (violation::others(invalid, others))
             } @else {
                 (overview::chart(input, measurement, None, Size::Wide))
-                (main_figures)
+                (main_metrics)
             }
         }
     }
@@ -147,7 +147,7 @@ fn caveats(input: &ReportInput<'_>, notes: &[String]) -> Markup {
 }
 
 /// `is_explained` says whether a counterexample or an anomaly follows.
-fn hero(input: &ReportInput<'_>, figures: &Figures, is_explained: bool) -> Markup {
+fn hero(input: &ReportInput<'_>, metrics: &Metrics, is_explained: bool) -> Markup {
     let ReportInput { run, facts, results, .. } = input;
     let tone = results.exit().verdict();
     html! {
@@ -156,7 +156,7 @@ fn hero(input: &ReportInput<'_>, figures: &Figures, is_explained: bool) -> Marku
                 (verdict_mark(tone))
                 h1 {
                     (headline(results))
-                    span.what { (evidence::prose(&shown::line(&conclusion::sentence(results, figures)))) }
+                    span.what { (evidence::prose(&shown::line(&conclusion::sentence(results, metrics)))) }
                 }
             }
             p.badges {

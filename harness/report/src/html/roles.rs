@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 use record::NodeId;
 
-use crate::figures::leader_of;
 use crate::html::ReportInput;
 use crate::html::fault_lanes::FaultLanes;
 use crate::html::plot::{CHARACTER, Frame, Size, px};
+use crate::metrics::leader_of;
 use crate::results::{NodeRole, RoleSample};
 use crate::words;
 
@@ -55,7 +55,7 @@ pub(super) fn leaders(frame: &Frame, samples: &[RoleSample]) -> Option<Markup> {
 }
 
 /// The figure with all nodes. Empty without samples.
-pub(crate) fn figure(input: &ReportInput<'_>, from: u64, to: u64) -> Markup {
+pub(crate) fn metric(input: &ReportInput<'_>, from: u64, to: u64) -> Markup {
     let samples = &input.facts.roles;
     let nodes: BTreeSet<NodeId> =
         samples.iter().flat_map(|sample| sample.nodes.keys().copied()).collect();

@@ -7,8 +7,8 @@ use std::fmt::Write as _;
 
 use maud::{Markup, html};
 
-use crate::figures::{DueOperation, Outcome};
 use crate::html::plot::{Frame, LatencyScale};
+use crate::metrics::{DueOperation, Outcome};
 
 /// Beyond this number of operations, a spot is two pixels wide.
 const FINE_MAX: usize = 50_000;

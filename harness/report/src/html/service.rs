@@ -2,25 +2,25 @@
 
 use maud::{Markup, html};
 
-use crate::figures::{
-    ClientGroup, Figures, Latency, Measurement, Operations, Outcome, Percentile, Percentiles,
+use crate::html::{ReportInput, distribution, fold};
+use crate::metrics::{
+    ClientGroup, Latency, Measurement, Metrics, Operations, Outcome, Percentile, Percentiles,
     Phase, Row, Scope,
 };
-use crate::html::{ReportInput, distribution, fold};
 use crate::{shown, words};
 
 /// The percentiles that are given of the served operations alone.
 const OF_SERVED: [Percentile; 3] = [Percentile::P50, Percentile::P99, Percentile::MAX];
 
 pub(super) fn latency(input: &ReportInput<'_>, measurement: &Measurement<'_>) -> Markup {
-    let figures = &measurement.figures;
-    if figures.rows.is_empty() {
+    let metrics = &measurement.metrics;
+    if metrics.rows.is_empty() {
         return html! {};
     }
     let rows = |fits: &dyn Fn(&Scope) -> bool| {
-        let fitting = figures.rows.iter().filter(|row| fits(&row.scope));
+        let fitting = metrics.rows.iter().filter(|row| fits(&row.scope));
         let is_new = |it: &Scope| {
-            it.clients == ClientGroup::Majority || !repeats_another(figures, &it.phase)
+            it.clients == ClientGroup::Majority || !repeats_another(metrics, &it.phase)
         };
         Vec::from_iter(fitting.filter(|row| is_new(&row.scope)))
     };
@@ -33,43 +33,43 @@ pub(super) fn latency(input: &ReportInput<'_>, measurement: &Measurement<'_>) ->
     html! {
         section #latency {
             h2 { "Latency and availability" }
-            (distribution::figures(measurement, &drawn, &input.results.fault_windows))
+            (distribution::metrics(measurement, &drawn, &input.results.fault_windows))
             h3 #availability { "By phase" }
-            (table(figures, "Phase", &rows(&is_total)))
+            (table(metrics, "Phase", &rows(&is_total)))
             p.note {
                 "Latency counts from the time for which an operation was scheduled. An operation that timed \
                 out, was rejected or was never sent is “not served”, and ranks as slower than all others. \
                 A correct “no”, as for a compare-and-set that finds another value, is a success. \
                 A dash means too few operations: p99 needs " (Percentile::P99.samples_min()) "."
-                @if let Some(outage) = figures.write_outage {
+                @if let Some(outage) = metrics.write_outage {
                     " The longest time without a successful write was " strong { (outage) } ", from "
                     (words::moment(outage.start)) "."
                 }
             }
             h3 { "By operation" }
-            (table(figures, "Operation", &by_function))
+            (table(metrics, "Operation", &by_function))
             @if !by_both.is_empty() {
-                details { summary { "Each operation in each phase" } (table(figures, "Phase and operation", &by_both)) }
+                details { summary { "Each operation in each phase" } (table(metrics, "Phase and operation", &by_both)) }
             }
             @if !by_clients.is_empty() {
                 h3 { "Clients grouped by their node: in a healthy majority, hit by a fault, or \
                      neither" }
-                (table(figures, "Phase and clients", &by_clients))
+                (table(metrics, "Phase and clients", &by_clients))
             }
         }
     }
 }
 
 /// Without faults the quiet time is the whole run, and with one kind "during faults" is that kind.
-fn repeats_another(figures: &Figures, phase: &Phase) -> bool {
+fn repeats_another(metrics: &Metrics, phase: &Phase) -> bool {
     match phase {
-        Phase::Quiet => figures.faults.is_empty(),
-        Phase::UnderFault => figures.faults.windows(2).all(|pair| pair[0].kind == pair[1].kind),
+        Phase::Quiet => metrics.faults.is_empty(),
+        Phase::UnderFault => metrics.faults.windows(2).all(|pair| pair[0].kind == pair[1].kind),
         Phase::All | Phase::Fault(_) | Phase::Recovery => false,
     }
 }
 
-fn table(figures: &Figures, heading: &str, rows: &[&Row]) -> Markup {
+fn table(metrics: &Metrics, heading: &str, rows: &[&Row]) -> Markup {
     let has_totals = rows.iter().all(|row| row.scope.operations == Operations::All);
     let classes: &[Operations] =
         if has_totals { &[Operations::Reads, Operations::Writes] } else { &[] };
@@ -95,7 +95,7 @@ fn table(figures: &Figures, heading: &str, rows: &[&Row]) -> Markup {
                 td { (words::count(row.due)) }
                 td.first { (words::share(row.served, row.due)) }
                 @for class in classes {
-                    @match figures.row(&Scope { operations: class.clone(), ..row.scope.clone() }) {
+                    @match metrics.row(&Scope { operations: class.clone(), ..row.scope.clone() }) {
                         Some(part) => td { (words::share(part.served, part.due)) },
                         None => td.muted { "–" },
                     }
@@ -133,12 +133,12 @@ fn cells(values: &Percentiles, percentiles: &[Percentile]) -> Markup {
     }
 }
 
-pub(super) fn errors(figures: &Figures) -> Markup {
-    let Some(whole) = figures.row(&Scope::default()).filter(|_| !figures.errors.is_empty()) else {
+pub(super) fn errors(metrics: &Metrics) -> Markup {
+    let Some(whole) = metrics.row(&Scope::default()).filter(|_| !metrics.errors.is_empty()) else {
         return html! {};
     };
     let head = html! { tr { th { "Reason" } th { "Outcome" } th { "Operations" } } };
-    let rows = figures.errors.iter().map(|error| html! {
+    let rows = metrics.errors.iter().map(|error| html! {
         tr {
             td.reason { (shown::line(&error.reason)) }
             td.time.unserved[!error.outcome.is_served()] data-label="Outcome" {

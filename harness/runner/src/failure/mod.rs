@@ -107,10 +107,10 @@ pub struct Failure {
     /// class of fault began. Shows that this class is not the cause, although the checker's
     /// counterexample ends later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) violated_by: Option<u64>,
+    pub violated_by: Option<u64>,
     /// The end of the first read that missed a lost or late write, in nanoseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) first_sign: Option<u64>,
+    pub first_sign: Option<u64>,
     /// The crashes from which this failure followed, such as the first panic of the same process. Empty
     /// for a failure that stands on its own. Only grouping uses this guess.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -118,7 +118,7 @@ pub struct Failure {
     /// Whether this crash is the first that the process logged which ran at the end of the run. The
     /// node's failed recovery then follows from this crash.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_first_of_last_process: bool,
+    pub is_first_of_last_process: bool,
 }
 
 impl Failure {
@@ -190,7 +190,7 @@ impl Failure {
         Failure::new(signature, node, sentence)
     }
 
-    /// A one-sentence description of the failure, with run-specific details such as nodes and
+    /// A one-sentence adapter file of the failure, with run-specific details such as nodes and
     /// values.
     pub fn sentence(&self) -> &str {
         &self.check.summary

@@ -21,17 +21,17 @@ pub fn parts(workload: &str) -> impl Iterator<Item = &str> {
 
 /// Whether a search may give one run all these workloads. The read mode is one option of a run, so
 /// either all of them or none must be among `hunt.local-reads`.
-pub fn can_combine(description: &Adapter, workloads: &[&str]) -> bool {
-    let offered = description.offered_workloads();
+pub fn can_combine(adapter_file: &Adapter, workloads: &[&str]) -> bool {
+    let offered = adapter_file.offered_workloads();
     let find = |name: &&str| offered.iter().copied().find(|workload| workload.name == *name);
     let found: Option<Vec<&Workload>> = workloads.iter().map(find).collect();
-    let is_local = |name: &&str| description.hunt().local_reads.iter().any(|local| local == name);
-    found.is_some_and(|found| !found.is_empty() && refusal(description, &found).is_none())
+    let is_local = |name: &&str| adapter_file.hunt().local_reads.iter().any(|local| local == name);
+    found.is_some_and(|found| !found.is_empty() && refusal(adapter_file, &found).is_none())
         && (workloads.iter().all(is_local) || !workloads.iter().any(is_local))
 }
 
 /// The reason why one run cannot have all these workloads, if there is one.
-pub(super) fn refusal(description: &Adapter, workloads: &[&Workload]) -> Option<String> {
+pub(super) fn refusal(adapter_file: &Adapter, workloads: &[&Workload]) -> Option<String> {
     if workloads.len() < 2 {
         return None;
     }
@@ -40,7 +40,7 @@ pub(super) fn refusal(description: &Adapter, workloads: &[&Workload]) -> Option<
         if workloads[..position].iter().any(|earlier| earlier.name == name) {
             return Some(format!("the workload {name} is named twice"));
         }
-        let reason = reason_to_run_alone(description, workload)?;
+        let reason = reason_to_run_alone(adapter_file, workload)?;
         let other = workloads.iter().find(|other| other.name != name)?.name;
         Some(format!("the workload {name} cannot run together with {other}: {reason}"))
     })
@@ -48,18 +48,18 @@ pub(super) fn refusal(description: &Adapter, workloads: &[&Workload]) -> Option<
 
 /// A workload with such a reason also cannot be moved to other keys.
 pub(super) fn reason_to_run_alone(
-    description: &Adapter,
+    adapter_file: &Adapter,
     workload: &Workload,
 ) -> Option<&'static str> {
-    if description.has_own_load() {
+    if adapter_file.has_own_load() {
         Some("one run uses one test template")
-    } else if description.uses_option("workload") {
+    } else if adapter_file.uses_option("workload") {
         Some(
             "the adapter file starts its nodes for a single workload, chosen by `options.workload`",
         )
     } else if workload.name == REVISIONS.name {
         Some("it compacts the history of all keys, and reads the revision of the whole store")
-    } else if description.has_one_object(workload.name) {
+    } else if adapter_file.has_one_object(workload.name) {
         Some(
             "its operations have no key, so they cannot be separated from those of other workloads",
         )
@@ -70,7 +70,7 @@ pub(super) fn reason_to_run_alone(
     }
 }
 
-/// Whether the workload is neither built in nor that of a description.
+/// Whether the workload is neither built in nor that of an adapter file.
 pub(super) fn is_added(workload: &Workload) -> bool {
     !workload.is_built_in() && registry::workload(workload.name).is_some()
 }
@@ -118,7 +118,7 @@ mod tests {
 
     #[test]
     fn a_search_does_not_mix_read_modes() {
-        let store = systems::description("store").unwrap();
+        let store = systems::adapter_file("store").unwrap();
         assert!(can_combine(&store, &["register", "lease", "watch"]));
         assert!(can_combine(&store, &["session", "long-fork"]));
         assert!(!can_combine(&store, &["session", "lease"]));

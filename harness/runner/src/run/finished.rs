@@ -6,7 +6,7 @@ use check::budget::CheckBudget;
 use check::promise;
 use report::analysis::{self, Judged};
 use report::exit_code::{self, Tally};
-use report::figures::{Figures, Recording};
+use report::metrics::{Metrics, Recording};
 use report::recorded_run::RecordedRun;
 use report::results::Results;
 use report::{files, recorded_run, terminal};
@@ -20,7 +20,7 @@ use super::{detection, judging};
 pub struct Finished {
     /// The exit code of the command line.
     pub exit_code: i32,
-    /// The verdict and the checks, as in `results.json`. For latency and availability, use [`Finished::figures`].
+    /// The verdict and the checks, as in `results.json`. For latency and availability, use [`Finished::metrics`].
     pub results: Results,
     /// The folder with the history, the logs and `report.html`.
     pub folder: PathBuf,
@@ -38,8 +38,8 @@ impl Finished {
 
     /// Latency, availability, failover and recovery, as the command line prints them. They are read from
     /// the folder, so there are none once it is removed.
-    pub fn figures(&self) -> Option<Figures> {
-        recorded_run::figures(&self.folder).ok().flatten()
+    pub fn figures(&self) -> Option<Metrics> {
+        recorded_run::metrics(&self.folder).ok().flatten()
     }
 
     /// One check for each entry of `failures.json`, with a sentence and an example of that failure alone.
@@ -53,7 +53,7 @@ impl Finished {
         match recorded_run::info(&self.folder) {
             Ok(info) => {
                 let faults = recorded_run::faults(&self.folder).unwrap_or_default();
-                terminal::summary_with_figures(
+                terminal::summary_with_metrics(
                     &info,
                     &self.results,
                     &faults,

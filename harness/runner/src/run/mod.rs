@@ -10,7 +10,7 @@
 //!
 //! ```text
 //! spec ──> prepare ──> process ──> nodes ──> phases ─┬─ load ──> history.jsonl ──> crate `check`
-//!                         └─> sealed_world           └─ watchers, logs             └─> crate `report`
+//!                         └─> simulation             └─ watchers, logs             └─> crate `report`
 //! ```
 //!
 //! `records` has the folders of runs. Nothing here knows of several runs: that is `campaign`.
@@ -29,7 +29,7 @@ pub mod prepare;
 pub mod process;
 pub mod read_only;
 pub mod records;
-pub mod sealed_world;
+pub mod simulation;
 pub mod spec;
 pub mod start;
 mod visibility;
@@ -44,15 +44,14 @@ use check::promise;
 use futures_util::future::OptionFuture;
 use nemesis::fault::Requirement;
 use platform::disk::Disks;
-use platform::namespaces::Entered;
-use platform::{NodeId, Platform, output};
+use platform::{NodeId, output};
 use record::program;
 use report::analysis::Judged;
 use report::effects::EFFECTS;
 use report::exit_code::{Exit, Tally};
-use report::figures::Recording;
 use report::files::{self, WriteError};
-use report::results::{DESCRIPTION, FORMAT, LIMITS, REMARKS, RunInfo, SERVICES};
+use report::metrics::Recording;
+use report::results::{ADAPTER_FILE, FORMAT, LIMITS, REMARKS, RunInfo, SERVICES};
 use report::{analysis, checklist, recorded_run, terminal};
 use systems::seed::stream;
 use systems::setup::processes;
@@ -61,8 +60,7 @@ use workloads::checker::Check;
 
 pub use self::finished::Finished;
 pub use self::finished::{judge_recorded, tally_of};
-use self::load::runner::RunnerError;
-use self::nodes::cluster::{Cluster, ClusterError};
+use self::nodes::cluster::Cluster;
 pub(crate) use self::phases::recording::Recorded;
 use self::phases::recording::RunError;
 pub use self::phases::recording::{Setting, record};
@@ -73,7 +71,7 @@ use self::process::progress::ProgressPrinter;
 use self::process::stop::Stop;
 use self::records::SETTINGS;
 use self::records::live_run::LiveRun;
-use self::records::run_folder::{RunFolder, RunFolderError};
+use self::records::run_folder::RunFolder;
 use self::records::{cut_off, own_files, recorded_images, recorded_variables};
 pub use self::spec::RunSpec;
 pub use self::spec::World;
@@ -107,7 +105,6 @@ pub async fn make(
 /// Phase 1 without the nodes: creates the folder of the run, and describes the run in it.
 pub fn begin(
     options: &ResolvedRun,
-
     platform: &str,
     platform_notes: Vec<String>,
 ) -> Result<(RunFolder, RunInfo), RunError> {
@@ -125,7 +122,7 @@ pub fn begin(
         info.options["disk_model"] = spec.disk_model.unwrap_or_default().to_string().into();
     }
     files::write_run(&run_folder.path(), &info)?;
-    recorded_variables::record(&run_folder.path(), &options.description())?;
+    recorded_variables::record(&run_folder.path(), &options.adapter_file())?;
     combined::keep_own_workloads(&run_folder.path(), &options.parts)?;
     let kept = scenario::of_run(&info.options, options.seed);
     let about = match spec.world {
@@ -141,7 +138,6 @@ pub fn begin(
 /// The system of a run, and its cluster, which is not started yet.
 pub fn assemble(
     options: &ResolvedRun,
-
     chosen: &ChosenPlatform,
     run_folder: &RunFolder,
 ) -> std::io::Result<(Arc<dyn System>, Arc<Cluster>)> {
@@ -178,11 +174,11 @@ pub fn assemble(
     };
     disks.set_model(spec.disk_model.unwrap_or_default()).map_err(std::io::Error::other)?;
     let moved = options.setup.as_ref().is_some_and(|setup| setup.get(&processes::MOVED) > 0);
-    let cluster = cluster.with_services(options.description().services(spec.nodes));
+    let cluster = cluster.with_services(options.adapter_file().services(spec.nodes));
     let mut cluster = cluster.with_positions_of(system.clone());
     cluster.may_have_single_copies = options.adapter.is_some();
     let programs =
-        upgrade::programs(spec, &options.description()).map_err(std::io::Error::other)?;
+        upgrade::programs(spec, &options.adapter_file()).map_err(std::io::Error::other)?;
     let cluster = Arc::new(cluster.on_disks(disks).moved(moved).with_programs(programs));
     Ok((system, cluster))
 }
@@ -191,7 +187,6 @@ pub fn assemble(
 /// folder of the run; none if the run was stopped before the nodes served.
 pub(crate) async fn operate(
     options: &ResolvedRun,
-
     chosen: &ChosenPlatform,
     run_folder: &RunFolder,
     progress: ProgressPrinter,
@@ -199,7 +194,7 @@ pub(crate) async fn operate(
 ) -> Result<Option<(Recorded, Arc<Cluster>)>, RunError> {
     let spec = &options.spec;
     let (system, cluster) = assemble(options, chosen, run_folder)?;
-    if !spec.is_sealed() {
+    if !spec.is_simulated() {
         cluster.keep_notes(run_folder.file(cut_off::NOTES));
     }
     let started = tokio::select! {
@@ -227,7 +222,7 @@ pub(crate) async fn operate(
     let live_run = announce(chosen, run_folder, &cluster)?;
     let setting = Setting { options, chosen, run_folder };
     let (stop_watch, watch_stopped) = tokio::sync::oneshot::channel();
-    let watch = (!spec.is_sealed()).then(|| tokio::spawn(cluster.clone().watch(watch_stopped)));
+    let watch = (!spec.is_simulated()).then(|| tokio::spawn(cluster.clone().watch(watch_stopped)));
     let mut recorded = record(setting, &system, &cluster, progress, stop.clone()).await;
     drop(stop_watch);
     let was_disk_full = matches!(OptionFuture::from(watch).await, Some(Ok(true)));
@@ -276,7 +271,7 @@ pub(crate) async fn operate(
     }
     // This file comes last, because it marks the run as complete.
     files::write_json(&run_folder.file("facts.json"), &recorded.facts)?;
-    if !spec.is_sealed() {
+    if !spec.is_simulated() {
         // Notes that stay are never read.
         let _ = std::fs::remove_file(run_folder.file(cut_off::NOTES));
     }
@@ -400,7 +395,7 @@ fn print_results(options: &ResolvedRun, judged: &Judged<'_>, run_folder: &RunFol
 fn next_steps(options: &ResolvedRun, exit: Exit, run_folder: &RunFolder) -> String {
     let command = command_line::program();
     let run = program::quoted(std::ffi::OsStr::new(&relative(run_folder.path())));
-    let why = if options.spec.is_sealed() {
+    let why = if options.spec.is_simulated() {
         format!("{command} why {run}  # find the deciding moment")
     } else {
         "with --world simulated a failure repeats exactly, and `why` finds the deciding moment"
@@ -435,27 +430,27 @@ fn run_info(
     started: jiff::Timestamp,
 ) -> RunInfo {
     let spec = &options.spec;
-    let description = options.description();
+    let adapter_file = options.adapter_file();
     let mut recorded = spec.recorded();
-    recorded[DESCRIPTION] = serde_json::json!({
-        "name": description.name(),
-        "version": description.version().unwrap_or_default(),
-        "ignores": warnings::ignored(&description),
+    recorded[ADAPTER_FILE] = serde_json::json!({
+        "name": adapter_file.name(),
+        "version": adapter_file.version().unwrap_or_default(),
+        "ignores": warnings::ignored(&adapter_file),
     });
     let settings = options.settings.iter().map(|(name, value)| format!("{name}={value}"));
-    recorded[DESCRIPTION][SETTINGS] = Vec::from_iter(settings).join(",").into();
-    let remarks = description.remarks();
+    recorded[ADAPTER_FILE][SETTINGS] = Vec::from_iter(settings).join(",").into();
+    let remarks = adapter_file.remarks();
     platform_notes.extend(remarks.clone());
-    if let Some(legend) = description.legend() {
-        recorded[DESCRIPTION][SERVICES] = legend.into();
+    if let Some(legend) = adapter_file.legend() {
+        recorded[ADAPTER_FILE][SERVICES] = legend.into();
     }
-    if !description.limits().is_empty() {
-        recorded[DESCRIPTION][LIMITS] = description.limits().into();
+    if !adapter_file.limits().is_empty() {
+        recorded[ADAPTER_FILE][LIMITS] = adapter_file.limits().into();
     }
     if !remarks.is_empty() {
-        recorded[DESCRIPTION][REMARKS] = remarks.into();
+        recorded[ADAPTER_FILE][REMARKS] = remarks.into();
     }
-    recorded_images::record(&mut recorded[DESCRIPTION], &mut platform_notes);
+    recorded_images::record(&mut recorded[ADAPTER_FILE], &mut platform_notes);
     combined::record(&mut recorded, &options.parts);
     recorded[EFFECTS] = serde_json::json!(options.effects());
     RunInfo {

@@ -14,11 +14,11 @@ use workloads::workload::Workload;
 const DROPPED_MAX: usize = 200;
 
 /// The reason why this run can have no such nodes, if there is one.
-pub fn refusal(description: &Adapter, workload: &Workload) -> Option<&'static str> {
-    if description.follows_leader() {
+pub fn refusal(adapter_file: &Adapter, workload: &Workload) -> Option<&'static str> {
+    if adapter_file.follows_leader() {
         return Some("the clients of this system follow the leader, so none stays with one node");
     }
-    let effects = description.effects(workload.name);
+    let effects = adapter_file.effects(workload.name);
     let has_reads = workload.required.iter().any(|f| effects.only_reads(f, &Value::Null));
     (!has_reads).then_some("the workload has no reads")
 }

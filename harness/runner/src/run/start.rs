@@ -19,13 +19,13 @@ use crate::run::World;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::process::ChosenPlatform;
 use crate::run::process::inherited;
-use crate::run::sealed_world;
+use crate::run::simulation;
 
 /// Makes one run in this process; none if it was stopped before its nodes served.
 pub fn run(options: ResolvedRun) -> anyhow::Result<Option<Finished>> {
     if options.spec.world == World::Sealed {
         log_to_stderr();
-        return sealed_world::run(&options);
+        return simulation::run(&options);
     }
     let chosen = enter_platform(&options)?;
     super::process::overtime::measure();
@@ -33,19 +33,19 @@ pub fn run(options: ResolvedRun) -> anyhow::Result<Option<Finished>> {
     Ok(runtime()?.block_on(crate::run::make(options, chosen))?)
 }
 
-/// Makes the part of a run that happens inside of a sealed world.
+/// Makes the part of a run that happens inside of a simulation.
 pub fn run_inside(options: ResolvedRun) -> anyhow::Result<Tally> {
     log_to_stderr();
     // One thread runs at a time there, so more of them would only wake each other.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    Ok(runtime.block_on(sealed_world::run_inside(options))?)
+    Ok(runtime.block_on(simulation::run_inside(options))?)
 }
 
 /// Chooses the platform of a run in the real world, and enters its namespaces.
 pub fn enter_platform(options: &ResolvedRun) -> anyhow::Result<ChosenPlatform> {
-    let description = options.description();
+    let adapter_file = options.adapter_file();
     resources::limits::raise(resources::limits::FILES)?;
-    if let Some(external) = &description.external {
+    if let Some(external) = &adapter_file.external {
         let platform = Arc::new(External::new(external.addresses.clone()));
         let why = "external: the nodes are not run by the harness".to_owned();
         return Ok(ChosenPlatform { platform, why, namespaces: None });
@@ -59,7 +59,7 @@ pub fn enter_platform(options: &ResolvedRun) -> anyhow::Result<ChosenPlatform> {
         Chosen::Namespaces { fabric, why } => {
             let entered = enter_namespaces(&options.spec)?;
             let mut platform = Namespaces::with_hosts(
-                description.hosts().unwrap_or(&Hosts::usual(options.spec.nodes)),
+                adapter_file.hosts().unwrap_or(&Hosts::usual(options.spec.nodes)),
                 fabric,
             )?;
             if sets_clocks {
@@ -67,8 +67,8 @@ pub fn enter_platform(options: &ResolvedRun) -> anyhow::Result<ChosenPlatform> {
             }
             ChosenPlatform { platform: Arc::new(platform), why, namespaces: Some(entered) }
         }
-        Chosen::Loopback { why } if description.has_own_ports() => {
-            let name = description.name();
+        Chosen::Loopback { why } if adapter_file.has_own_ports() => {
+            let name = adapter_file.name();
             anyhow::bail!(
                 "the nodes of the system {name} can be partitioned only with --platform \
                  namespaces: {why}\n\

@@ -18,7 +18,7 @@ mod accounts;
 mod messages;
 mod missed;
 #[cfg(test)]
-pub mod tests;
+pub(super) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -61,7 +61,7 @@ pub(crate) enum ObjectKind {
 
 impl ObjectKind {
     /// `None` if clients cannot read back what they wrote, as with locks, and for a custom workload.
-    pub fn of(workload: &Workload) -> Option<ObjectKind> {
+    pub(super) fn of(workload: &Workload) -> Option<ObjectKind> {
         ObjectKind::of_interface(workload.interface).filter(|_| workload.is_built_in())
     }
 
@@ -149,7 +149,7 @@ pub(crate) struct FinalState<'a> {
 
 impl<'a> Visibility<'a> {
     /// `None` for a workload without an [`ObjectKind`].
-    pub fn of(part: &Part, events: &'a [Event]) -> Option<Visibility<'a>> {
+    pub(super) fn of(part: &Part, events: &'a [Event]) -> Option<Visibility<'a>> {
         let interface = part.workload.interface;
         ObjectKind::of(part.workload)?;
         // Revisions order the writes that watches see.

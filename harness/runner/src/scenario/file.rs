@@ -141,13 +141,13 @@ impl Scenario {
 }
 
 #[cfg(test)]
-pub mod tests {
+pub(super) mod tests {
     use std::time::Duration;
 
     use super::*;
     use crate::scenario::step::StepSeed;
 
-    pub fn step(at: u64, fault: &str) -> Step {
+    pub(crate) fn step(at: u64, fault: &str) -> Step {
         Step {
             at: Duration::from_secs(at),
             length: Duration::from_secs(4),

@@ -8,8 +8,8 @@ use nemesis::FaultClass;
 use nemesis::fault::fault_kind;
 use nemesis::spec::FaultSpec;
 use record::FaultRecord;
-use sealed::triggers::Trigger;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use tracer::triggers::Trigger;
 
 /// A fault, with its start and its duration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

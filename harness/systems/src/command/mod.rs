@@ -43,7 +43,7 @@ use self::status::StatusPrograms;
 use super::outcome::{Change, Failure, completion_by};
 use super::{
     Adapter, BoxFuture, Client, Completion, NodeStatus, Nodes, System, SystemEntry, SystemOptions,
-    described,
+    adapted,
 };
 
 pub(super) const ENTRY: SystemEntry = SystemEntry {
@@ -60,7 +60,7 @@ pub(super) const ENTRY: SystemEntry = SystemEntry {
 
 /// Creates the system that the adapter file describes.
 pub(super) fn build(options: SystemOptions) -> Box<dyn System> {
-    described::build(options.adapter.clone().unwrap_or_default(), options)
+    adapted::build(options.adapter.clone().unwrap_or_default(), options)
 }
 
 /// The clients and the status of a system, by a client program.

@@ -23,17 +23,17 @@ use super::failure::{ANSWERED, ENDED, NOT_OPEN, WROTE};
 use super::idle_programs::IdlePrograms;
 use super::messages::{self, Messages};
 use super::start_slots::StartSlots;
-use crate::described::assertions;
-use crate::described::temporary::Owners;
-use crate::description::containers::Stage;
-use crate::description::mistake::Mistake;
-use crate::description::scope::Scope;
+use crate::adapted::assertions;
+use crate::adapted::temporary::Owners;
+use crate::adapter_file::containers::Stage;
+use crate::adapter_file::mistake::Mistake;
+use crate::adapter_file::scope::Scope;
 use crate::{Adapter, SystemOptions};
 
 /// Longest reply.
 const LINE_BYTES_MAX: u64 = 64 << 20;
 
-/// Time for the answer to `status`, unless the description sets another.
+/// Time for the answer to `status`, unless the adapter file sets another.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A request to the client program.
@@ -147,7 +147,7 @@ impl RunContext {
         Ok(ClientCommand { argv, environment, stage })
     }
 
-    /// The description's command for the node with this address.
+    /// The adapter file's command for the node with this address.
     fn described_command(&self, address: SocketAddr) -> Result<ClientCommand, Mistake> {
         let nodes = self.nodes.lock();
         let mut rendered = self.command.lock();

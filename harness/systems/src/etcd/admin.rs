@@ -29,7 +29,7 @@ use crate::{
 
 const COMPACT: &str = "compact";
 const DEFRAGMENT: &str = "defragment";
-/// The administrative commands that a description may name.
+/// The administrative commands that an adapter file may name.
 pub(super) const COMMANDS: &[&str] = &[COMPACT, DEFRAGMENT];
 
 /// One of so many compactions is followed by a defragmentation, which blocks the member.

@@ -27,16 +27,16 @@ use crate::Adapter;
 pub const ASSERT: &str = record::commands::ASSERT;
 /// The function of the operation that reports the command `first_`, which precedes the load.
 pub const FIRST: &str = "first";
-/// Time limit of a command before the load or after it, unless the description has a limit.
+/// Time limit of a command before the load or after it, unless the adapter file has a limit.
 pub const COMMAND_TIMEOUT: Duration = Duration::from_secs(240);
 /// The same for the report that the set-up is complete.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(600);
-/// Commands in a second, unless the description has a rate.
+/// Commands in a second, unless the adapter file has a rate.
 pub(crate) const RATE: f64 = 4.0;
 
 /// Whether this error of an operation means that its command has ended by itself, and not with 0.
 pub fn is_failure(error: &str) -> bool {
-    error.starts_with(crate::described::live::FAILED)
+    error.starts_with(crate::adapted::live::FAILED)
 }
 
 /// The end of a command that has failed.
@@ -50,12 +50,12 @@ pub struct FailedCommand<'a> {
 
 /// Decodes the error of an operation, which is all that a history has of such a command.
 pub fn failed_command(error: &str) -> Option<FailedCommand<'_>> {
-    let rest = error.strip_prefix(crate::described::live::FAILED)?.trim_start();
+    let rest = error.strip_prefix(crate::adapted::live::FAILED)?.trim_start();
     let (status, output) = rest.split_once(": ").unwrap_or((rest, ""));
     Some(FailedCommand {
         status,
         last_lines: output
-            .splitn(2, crate::described::live::STDERR)
+            .splitn(2, crate::adapted::live::STDERR)
             .filter_map(|part| part.rsplit(" | ").find(|line| !line.trim().is_empty()))
             .collect(),
     })

@@ -25,8 +25,8 @@ use workloads::workload::Interface;
 use super::reports::Reports;
 use super::templates::{FOLDER, Kind, OwnLoad};
 use super::{ASSERT, FIRST, composer};
-use crate::described::channels::{Channels, CommandChannel};
-use crate::described::live::{self, NoStatus};
+use crate::adapted::channels::{Channels, CommandChannel};
+use crate::adapted::live::{self, NoStatus};
 use crate::service::Traffic;
 use crate::{Adapter, BoxFuture, Client, Completion, NodeStatus, Nodes, System, SystemOptions};
 

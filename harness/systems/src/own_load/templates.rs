@@ -1,4 +1,4 @@
-//! Finds the test commands in the containers of a description.
+//! Finds the test commands in the containers of an adapter file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
@@ -12,9 +12,9 @@ use workloads::workload::Workload;
 
 use super::composer::Composer;
 use crate::Adapter;
-use crate::description::leak;
-use crate::description::mistake::Mistake;
-use crate::description::services::Declared;
+use crate::adapter_file::leak;
+use crate::adapter_file::mistake::Mistake;
+use crate::adapter_file::services::Declared;
 
 /// The folder of the templates in a container.
 pub(crate) const FOLDER: &str = "/opt/antithesis/test/v1";
@@ -92,7 +92,7 @@ struct Template {
     commands: Vec<TestCommand>,
 }
 
-/// The templates of a description; one without commands if it has none.
+/// The templates of an adapter file; one without commands if it has none.
 pub(crate) struct OwnLoad {
     templates: Vec<Template>,
     /// A sentence for each file that is left out.
@@ -230,7 +230,7 @@ impl OwnLoad {
 }
 
 fn workload(name: &str, about: &'static str) -> &'static Workload {
-    Box::leak(Box::new(Workload::described(leak(name), about, &[], &[])))
+    Box::leak(Box::new(Workload::of_adapter_file(leak(name), about, &[], &[])))
 }
 
 /// The commands of a template in the containers of a service.

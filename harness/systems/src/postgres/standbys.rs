@@ -1,6 +1,6 @@
 //! Servers whose roles the harness assigns: `n1` starts as the primary, the others as copies of it.
 //!
-//! The harness writes the server to copy into a file. The start script of the description reads
+//! The harness writes the server to copy into a file. The start script of the adapter file reads
 //! that file, whose path is `protocol.origin`.
 
 use std::collections::BTreeMap;

@@ -14,13 +14,13 @@ pub(crate) struct Retained<S: ?Sized> {
 
 impl<S: ?Sized> Retained<S> {
     /// Adds the newest one, and returns those that are not kept any more.
-    pub fn add(&mut self, newest: Arc<S>) -> Vec<Arc<S>> {
+    pub(crate) fn add(&mut self, newest: Arc<S>) -> Vec<Arc<S>> {
         self.snapshots.push(newest);
         self.keep(self.max)
     }
 
     /// From now on so many are kept, but at least one. Returns those that are not.
-    pub fn keep(&mut self, max: usize) -> Vec<Arc<S>> {
+    pub(crate) fn keep(&mut self, max: usize) -> Vec<Arc<S>> {
         self.max = max.max(1);
         let surplus = self.snapshots.len().saturating_sub(self.max);
         self.snapshots.drain(..surplus).collect()
@@ -32,7 +32,7 @@ impl<S: ?Sized> Retained<S> {
     }
 
     /// Gives up this one.
-    pub fn forget(&mut self, snapshot: &Arc<S>) {
+    pub(crate) fn forget(&mut self, snapshot: &Arc<S>) {
         self.snapshots.retain(|kept| !Arc::ptr_eq(kept, snapshot));
     }
 

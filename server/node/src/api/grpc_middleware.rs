@@ -12,16 +12,16 @@ use std::time::Instant;
 
 use prost::Message;
 use proto::kv::{ErrorDetail, ErrorKind};
+use server_core::types::GroupId;
 use tonic::body::Body;
 use tonic::codegen::{Service, http};
 use tonic::service::Routes;
 use tonic::{Code, Status};
-use server_core::types::GroupId;
 
 use super::grpc::Api;
+use super::status_details::DetailsForm;
 use crate::metrics::{Metrics, Operation};
 use crate::security::{ConnectionHandle, Denial, Guard, Port};
-use super::status_details::DetailsForm;
 
 /// The services of one port behind the middleware.
 #[derive(Debug, Clone)]

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use proto::admin::StatusResponse;
 use proto::repairs::{NODE_HEADER, WithRepairs};
 use serde::{Deserialize, Serialize};
-use tonic::Response;
 use server_core::cluster_id::ClusterId;
+use tonic::Response;
 
 use crate::driver::NodeHandle;
 

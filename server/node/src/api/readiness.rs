@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use server_core::replica::ReplicaStatus;
+use server_core::types::{GroupId, NodeId};
 use tonic_health::ServingStatus;
 use tonic_health::pb::health_server::{Health, HealthServer};
 use tonic_health::server::HealthReporter;
-use server_core::replica::ReplicaStatus;
-use server_core::types::{GroupId, NodeId};
 
 use crate::driver::NodeHandle;
 use crate::metrics::GroupView;

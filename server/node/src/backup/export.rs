@@ -84,7 +84,7 @@ pub(crate) struct SnapshotExport {
 }
 
 impl SnapshotExport {
-    pub fn open(
+    pub(crate) fn open(
         cluster: String,
         group: GroupId,
         snapshot: Arc<dyn SnapshotSource>,
@@ -101,7 +101,7 @@ impl SnapshotExport {
     }
 
     /// The revision of the snapshot.
-    pub fn revision(&self) -> u64 {
+    pub(crate) fn revision(&self) -> u64 {
         revision(&*self.state)
     }
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use server_core::types::NodeId;
 
 use crate::driver::Fsync;
-pub use server_core::state_machine::RocksdbConfig;
+pub(super) use server_core::state_machine::RocksdbConfig;
 
 /// The complete configuration of a server. [`super::Settings`] has the defaults.
 #[derive(Debug, Clone, PartialEq)]

@@ -11,17 +11,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use toml::{Table, Value};
 use server_core::types::NodeId;
+use toml::{Table, Value};
 
-use crate::driver::Fsync;
-use crate::space::SpaceLimits;
 use super::args::{StorageKind, UsageError};
 use super::duration::Span;
 use super::server_config::{
     HttpConfig, Limits, Mode, RocksdbConfig, SecurityConfig, ServerConfig, SnapshotConfig, Storage,
     TlsFiles,
 };
+use crate::driver::Fsync;
+use crate::space::SpaceLimits;
 
 /// A settings file with the default of each key and a comment.
 pub const SAMPLE: &str = include_str!("sample.toml");

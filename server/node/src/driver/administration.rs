@@ -1,10 +1,10 @@
 //! Requests of operators to a group.
 
-use tokio::sync::oneshot;
 use server_core::log_store::LogPosition;
 use server_core::membership::Configuration;
 use server_core::replica::{Input, MemberChange};
 use server_core::types::{NodeId, RequestId};
+use tokio::sync::oneshot;
 
 use super::messages::NodeError;
 

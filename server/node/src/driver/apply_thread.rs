@@ -19,14 +19,14 @@ use server_core::state_machine::{
 use server_core::types::{GroupId, LogIndex};
 use server_core::watch::{WatchFeed, WatchHub, WatchLimits};
 
-use super::storage_watch::Activity;
-use crate::layers::{Layers, StateMachineLayer};
-use crate::metrics::{GroupMetrics, Metrics};
 use super::group::{AddedState, ApplyTask, Completion};
 use super::housekeeping::Chore;
 use super::inbox::{Inbox, PendingRead, Urgency};
 use super::messages::{NodeError, ReadReply};
 use super::reply_to::WakeList;
+use super::storage_watch::Activity;
+use crate::layers::{Layers, StateMachineLayer};
+use crate::metrics::{GroupMetrics, Metrics};
 
 /// Size of the outcomes after which the apply thread waits until the core thread has taken them. A
 /// short entry can find large values, so the size of the entries is no limit for their outcomes.

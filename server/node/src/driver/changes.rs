@@ -18,13 +18,13 @@ use server_core::replica::{AppliedState, Replica, ReplicaConfig};
 use server_core::shard::{SHARDS_MAX, mix};
 use server_core::types::GroupId;
 
-use crate::layers::Layers;
 use super::core_thread::Outbox;
 use super::directory::Directory;
 use super::group::{
     AddedState, ApplyTask, ChangeReply, Completion, GroupChange, GroupError, LogTask,
 };
 use super::hosted::{Hosted, HostedGroups};
+use crate::layers::Layers;
 
 /// Groups that a node may host. This is more than a map can have, because a group may still be on
 /// its way out.

@@ -20,8 +20,6 @@ use server_core::replica::{
 };
 use server_core::types::{GroupId, NodeId, RequestId, Role};
 
-use super::storage_watch::StorageWatch;
-use crate::metrics::Metrics;
 use super::appends;
 use super::changes::Changes;
 use super::directory::Directory;
@@ -37,7 +35,9 @@ use super::reply_to::WakeList;
 use super::scrub::Scrubber;
 use super::snapshot_io::{OutgoingSnapshot, SentSnapshot};
 use super::space_keeper::SpaceKeeper;
+use super::storage_watch::StorageWatch;
 use super::ticker::Ticker;
+use crate::metrics::Metrics;
 
 /// Bytes that may wait for the log thread before the core thread takes only completions and ticks.
 const LOG_BACKLOG_BYTES_MAX: usize = 64 << 20;

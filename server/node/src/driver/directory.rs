@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, Weak};
 
-use tokio::sync::watch;
 use server_core::replica::{Repairs, ReplicaStatus};
 use server_core::snapshot::{SnapshotSource, SnapshotStaging};
 use server_core::types::{GroupId, NodeId, Role, Term};
 use server_core::watch::WatchHub;
+use tokio::sync::watch;
 
 use super::snapshot_io::CountedStaging;
 

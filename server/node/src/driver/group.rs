@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use raft::eraftpb::Entry;
-use tokio::sync::oneshot;
 use server_core::log_store::{Fragments, LogPosition, LogStoreError, RecoveredLog};
 use server_core::membership::Configuration;
 use server_core::replica::{AppliedEntry, AppliedState, CommittedEntry, Persist};
@@ -16,6 +15,7 @@ use server_core::state_machine::{
 };
 use server_core::types::{GroupId, LogIndex, NodeId, PersistNumber};
 use server_core::watch::WatchHub;
+use tokio::sync::oneshot;
 
 use super::inbox::PendingRead;
 

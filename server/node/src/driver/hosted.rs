@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use tokio::sync::watch;
 use server_core::consensus::StorageWait;
 use server_core::log_store::LogPosition;
 use server_core::membership::Configuration;
@@ -11,13 +10,14 @@ use server_core::replica::{Effects, Input, Rejection, Repairs, Replica, ReplicaS
 use server_core::shard::first_leader;
 use server_core::snapshot::{ReceivedSnapshot, SnapshotSource};
 use server_core::types::{GroupId, NodeId, RequestId, Role, Term};
+use tokio::sync::watch;
 
-use crate::layers::ReplicaLayer;
 use super::administration::{AdministerReply, Administered};
 use super::inbox::PendingRead;
 use super::messages::{KeptAlive, NodeError, WriteReply};
 use super::reply_to::{ReplyTo, WakeList};
 use super::snapshot_io::IncomingSnapshot;
+use crate::layers::ReplicaLayer;
 
 /// A replica, the requests that wait for it, and its published status.
 pub(super) struct Hosted {

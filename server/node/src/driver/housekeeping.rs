@@ -9,11 +9,11 @@ use server_core::state_machine::{
 };
 use server_core::types::GroupId;
 
-use crate::metrics::Metrics;
 use super::apply_thread::Machine;
 use super::group::Completion;
 use super::inbox::{Inbox, Urgency};
 use super::scrub::ScrubbedDirectory;
+use crate::metrics::Metrics;
 
 /// A task of the thread. Tasks are performed in order.
 pub(super) enum Chore<S: StateStores> {

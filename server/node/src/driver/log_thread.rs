@@ -12,10 +12,10 @@ use server_core::replica::Persist;
 use server_core::state_machine::ScrubProgress;
 use server_core::types::{GroupId, PersistNumber};
 
-use super::storage_watch::Activity;
-use crate::metrics::Metrics;
 use super::group::{Completion, LogTask, persist_bytes};
 use super::inbox::{Inbox, Urgency};
+use super::storage_watch::Activity;
+use crate::metrics::Metrics;
 
 /// Size of the entries in one write. Further entries wait for the next one.
 const GROUP_COMMIT_BYTES_MAX: usize = 8 << 20;

@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 
 use proto::kv::ReadMode;
 use raft::eraftpb;
-use tokio::sync::oneshot;
 use server_core::bootstrap::Founders;
 use server_core::command::{COMMAND_VERSION, LogCommand};
 use server_core::log_store::{LogStore, LogStoreError, OnDamage};
@@ -20,11 +19,8 @@ use server_core::snapshot::{ReceivedSnapshot, SnapshotSource, SnapshotStaging};
 use server_core::state_machine::{KeyRange, Query, StateMachineError, StateStores};
 use server_core::types::{GroupId, NodeId, Role};
 use server_core::watch::{Watch, WatchError, WatchLimits};
+use tokio::sync::oneshot;
 
-use super::storage_watch::StorageWatch;
-use crate::layers::Layers;
-use crate::metrics::Metrics;
-use crate::space::{FittingStaging, SpaceConfig};
 use super::administration::{Administer, Administered};
 use super::apply_thread::{ApplyThread, Machines, MachinesConfig, sizes};
 use super::changes::{Changes, complete_configuration, replica_config};
@@ -44,8 +40,12 @@ use super::reply_to::{AnswerSink, ReplyTo};
 use super::scrub::{ScrubbedDirectory, Scrubber};
 use super::snapshot_io::IncomingSnapshot;
 use super::space_keeper::SpaceKeeper;
+use super::storage_watch::StorageWatch;
 use super::stores::Stores;
 use super::ticker::Ticker;
+use crate::layers::Layers;
+use crate::metrics::Metrics;
+use crate::space::{FittingStaging, SpaceConfig};
 
 /// The configuration of a node.
 #[derive(Debug, Clone)]

@@ -12,9 +12,9 @@ use prometheus_client::registry::Registry;
 use server_core::replica::ReplicaStatus;
 use server_core::types::{NodeId, Role};
 
-use crate::space::SpaceLimit;
 use super::instruments::Histogram;
 use super::registry::{LIMITS, Metrics, OPERATIONS, REFUSALS};
+use crate::space::SpaceLimit;
 
 /// One group's replica on this node, at the time of the request.
 #[derive(Debug, Clone)]

@@ -7,9 +7,9 @@ use server_core::bootstrap::Founders;
 use server_core::shard::{AddGroupError, Placement, ShardMap};
 use server_core::types::{GroupId, NodeId};
 
-use crate::space::Shortage;
 use super::coordinator::{StepError, change_map, current_map, first_leader_elsewhere, leads};
 use super::{Resharding, Shared};
+use crate::space::Shortage;
 
 /// Interval at which the operator's request checks whether the group has been added.
 const POLL: Duration = Duration::from_millis(20);

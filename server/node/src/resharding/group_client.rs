@@ -8,21 +8,21 @@ use futures_util::stream::FuturesUnordered;
 use prost::Message;
 use proto::raft::groups_client::GroupsClient;
 use proto::raft::{GroupRefusal, GroupReply, GroupRequest, group_reply, group_request};
-use tonic::Request;
-use tonic::transport::Channel;
 use server_core::command::{
     LogCommand, MapAnswer, MapQuestion, Outcome, ShardAnswer, ShardQuery, ShardQuestion,
     ShardReply, ShardStep,
 };
 use server_core::state_machine::{Query, QueryReply};
 use server_core::types::{GroupId, NodeId};
+use tonic::Request;
+use tonic::transport::Channel;
 
-use crate::driver::NodeHandle;
-use crate::leader_finder::LeaderFinder;
-use crate::transport::PeerConnections;
 use super::groups::Unreached;
 use super::service::MESSAGE_BYTES_MAX;
 use super::{ReshardingConfig, ShardMapCache};
+use crate::driver::NodeHandle;
+use crate::leader_finder::LeaderFinder;
+use crate::transport::PeerConnections;
 
 /// Time limit for a request, including the search for the leader.
 pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(5);

@@ -9,8 +9,8 @@ use server_core::replica::{MemberRole, ReplicaStatus};
 use server_core::shard::{LedGroup, handover};
 use server_core::types::{GroupId, NodeId, Role};
 
-use crate::driver::Administer;
 use super::Shared;
+use crate::driver::Administer;
 
 /// Time limit for a transfer.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);

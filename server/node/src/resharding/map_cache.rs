@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, PoisonError, RwLock};
 
-use tokio::sync::Notify;
 use server_core::shard::{NoGroups, ShardMap, Shards};
+use tokio::sync::Notify;
 
 /// The newest shard map that this node has seen, shared by all its parts. The map may be outdated:
 /// then the groups refuse the requests that were sent by it. Cheap to clone.

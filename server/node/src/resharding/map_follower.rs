@@ -7,8 +7,8 @@ use server_core::membership::Configuration;
 use server_core::shard::{ShardGroup, ShardMap, Shards};
 use server_core::types::{GroupId, NodeId};
 
-use crate::driver::GroupError;
 use super::Shared;
+use crate::driver::GroupError;
 
 /// Interval at which the map is read.
 const INTERVAL: Duration = Duration::from_millis(200);

@@ -9,12 +9,12 @@ use proto::admin::{
     RemoveMember, ReplaceMember, UpdateMember,
 };
 use proto::status::error_detail;
-use tonic::Status;
 use server_core::replica::MemberChange;
 use server_core::types::{GroupId, NodeId};
+use tonic::Status;
 
-use crate::driver::Administer;
 use super::group_client::{Failed, GroupClient};
+use crate::driver::Administer;
 
 /// The pause between two attempts. Another change may have to complete first.
 const PAUSE: Duration = Duration::from_millis(200);

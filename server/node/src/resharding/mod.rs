@@ -59,13 +59,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::watch;
 use server_core::types::NodeId;
+use tokio::sync::watch;
 
+use self::group_client::GroupClient;
 use crate::driver::NodeHandle;
 use crate::leader_finder::LeaderFinder;
 use crate::transport::PeerConnections;
-use self::group_client::GroupClient;
 pub use abort::AbortError;
 pub use add::{AddError, with_new_group};
 pub use coordinator::{StepError, change_map, current_map, step};

@@ -15,9 +15,9 @@ use server_core::shard::Segment;
 use server_core::state_machine::{KeyRange, Page, Query, QueryReply};
 use server_core::types::{GroupId, NodeId};
 
-use crate::driver::{NodeError, NodeHandle};
 use super::Resharding;
 use super::group_client::{Failed, decode};
+use crate::driver::{NodeError, NodeHandle};
 
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(10);
@@ -64,7 +64,7 @@ pub(crate) enum PartError {
 
 impl PartQuery {
     /// The first keys of a range, within these limits but at least one.
-    pub fn new(
+    pub(crate) fn new(
         segments: Vec<Segment>,
         range: &KeyRange,
         limit: usize,

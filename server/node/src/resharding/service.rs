@@ -5,14 +5,14 @@ use prost::Message;
 use proto::kv::ReadMode;
 use proto::raft::groups_server::{Groups, GroupsServer};
 use proto::raft::{GroupRefusal, GroupReply, GroupRequest, group_reply, group_request};
-use tonic::{Request, Response, Status};
 use server_core::command::{Command, LogCommand, ShardQuery};
 use server_core::replica::Rejection;
 use server_core::state_machine::{Query, QueryReply};
 use server_core::types::{GroupId, NodeId};
+use tonic::{Request, Response, Status};
 
-use crate::driver::{NodeError, NodeHandle};
 use super::scan_part::PartQuery;
+use crate::driver::{NodeError, NodeHandle};
 
 /// Size of a message, at most. A page is much smaller, unless its last key or session is large.
 pub(super) const MESSAGE_BYTES_MAX: usize = 64 << 20;

@@ -22,10 +22,10 @@ use tokio_rustls::server::TlsStream;
 use tokio_stream::{Stream, StreamExt as _};
 use tonic::transport::server::{Connected, TcpIncoming};
 
-use crate::metrics::{Metrics, Refused};
 use super::connection_limiter::{ConnectionHandle, ConnectionLimiter};
 use super::refusal_log::RefusalLog;
 use super::tls::ServerTls;
+use crate::metrics::{Metrics, Refused};
 
 /// Time limit for the first byte of a connection, and for its TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);

@@ -25,8 +25,8 @@ use std::time::Duration;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
-use crate::metrics::{Metrics, Refused};
 use super::refusal_log::RefusalLog;
+use crate::metrics::{Metrics, Refused};
 
 /// Slots for peers, in addition to those for clients.
 const PEERS_MAX: usize = 256;

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use proto::kv::ErrorKind;
 use proto::kv::pipelined_request::Request;
 
-use crate::metrics::{Metrics, Refused};
 use super::refusal_log::RefusalLog;
 use super::rights::{Need, Route};
 use super::tokens::{Credential, Right, Secret, Tokens};
+use crate::metrics::{Metrics, Refused};
 
 /// A port of the server, by the sides that may connect to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

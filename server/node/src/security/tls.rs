@@ -11,8 +11,8 @@ use tokio_rustls::rustls::server::{VerifierBuilderError, WebPkiClientVerifier};
 use tokio_rustls::rustls::{self, RootCertStore, ServerConfig};
 use tonic::transport::{Certificate, ClientTlsConfig, Identity};
 
-use crate::config::TlsFiles;
 use super::reload::Reload;
+use crate::config::TlsFiles;
 
 /// A file for TLS cannot be used.
 #[derive(Debug, thiserror::Error)]

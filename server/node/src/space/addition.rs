@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
-use tokio::sync::watch;
 use server_core::command::{Command, LogCommand};
+use tokio::sync::watch;
 
 use super::room::{Room, SpaceLimit};
 

@@ -38,7 +38,7 @@ struct Shared {
 impl Disk {
     /// Measures the disk with these directories now, and from now on.
     #[cfg_attr(not(feature = "rocksdb"), expect(dead_code, reason = "nothing is on disk"))]
-    pub fn watch(log: PathBuf, state: PathBuf, metrics: Arc<Metrics>) -> io::Result<Disk> {
+    pub(crate) fn watch(log: PathBuf, state: PathBuf, metrics: Arc<Metrics>) -> io::Result<Disk> {
         let shared = Arc::new(Shared { log, state, metrics, free_bytes: AtomicU64::new(UNKNOWN) });
         shared.measure_free_space();
         if shared.free_bytes.load(Ordering::Relaxed) == UNKNOWN {

@@ -67,7 +67,7 @@ pub(crate) fn adds_data(command: &LogCommand) -> bool {
 }
 
 impl Ledger {
-    pub fn new(node: NodeId, report_lifetime: Duration) -> Ledger {
+    pub(crate) fn new(node: NodeId, report_lifetime: Duration) -> Ledger {
         let admitted_before = [0; SETTLING_MEASUREMENTS];
         Ledger { node, report_lifetime, rooms: BTreeMap::new(), admitted: 0, admitted_before }
     }
@@ -82,7 +82,7 @@ impl Ledger {
     }
 
     /// Records the room of a node; none: it has plenty.
-    pub fn set(&mut self, now: Instant, node: NodeId, room: Option<Room>) {
+    pub(crate) fn set(&mut self, now: Instant, node: NodeId, room: Option<Room>) {
         let settled = self.admitted_before[0];
         match room {
             Some(room) => self.rooms.insert(node, Known { room, heard: now, settled }),

@@ -30,13 +30,13 @@ mod staging;
 
 use std::sync::Arc;
 
+use crate::config::{ConfigError, ServerConfig, Storage};
 pub(crate) use addition::{AdditionSpace, Shortage};
 pub(crate) use disk::Disk;
 pub(crate) use ledger::{Ledger, adds_data};
 pub(crate) use report::Report;
 pub(crate) use room::{Room, SpaceLimit, disk_room, quota_room};
 pub(crate) use staging::FittingStaging;
-use crate::config::{ConfigError, ServerConfig, Storage};
 
 /// The smallest quota. Even an empty state has a size.
 const QUOTA_BYTES_MIN: u64 = 1 << 20;

@@ -32,7 +32,7 @@ pub(crate) struct Report {
 
 impl Report {
     /// The report of this room, if one is needed.
-    pub fn new(room: Room, awaits_entry: bool) -> Option<Report> {
+    pub(crate) fn new(room: Room, awaits_entry: bool) -> Option<Report> {
         (room.bytes < PLENTY_BYTES || awaits_entry).then_some(Report {
             room_bytes: room.bytes,
             is_quota: room.limit == SpaceLimit::Quota,
@@ -56,7 +56,7 @@ impl Report {
     }
 
     /// The report in a message, if it has a readable one.
-    pub fn of(message: &Message) -> Option<Report> {
+    pub(crate) fn of(message: &Message) -> Option<Report> {
         let bytes = message.get_unknown_fields().get(FIELD)?.length_delimited.last()?;
         Report::decode(&bytes[..]).ok()
     }

@@ -19,7 +19,7 @@ pub(crate) enum SpaceLimit {
 
 impl SpaceLimit {
     /// The name in errors and metrics.
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             SpaceLimit::Disk => proto::client::LIMIT_DISK_RESERVE,
             SpaceLimit::Quota => proto::client::LIMIT_QUOTA,

@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use proto::raft::{Handshake, Standing as WireStanding};
-use tonic::Status;
 use server_core::bootstrap::{Direction, Founders, Greeting, MeetError, NotAdmitted, Standing};
 use server_core::types::NodeId;
+use tonic::Status;
 
-use crate::config::Mode;
-use crate::metrics::{Metrics, Refused};
-use crate::security::{ConnectionHandle, RefusalLog};
 use super::PEER_FORMAT;
 use super::directory::{Advertised, Directory};
 use super::meet_header::MeetHeader;
 use super::peer_links::PeerConnections;
+use crate::config::Mode;
+use crate::metrics::{Metrics, Refused};
+use crate::security::{ConnectionHandle, RefusalLog};
 
 /// Unknown nodes are refused once so many peers were admitted since the start.
 const ADMITTED_MAX: usize = 1_024;

@@ -10,8 +10,8 @@
 use std::collections::BTreeMap;
 
 use prost::Message;
-use tonic::metadata::{MetadataMap, MetadataValue};
 use server_core::cluster_id::ClusterId;
+use tonic::metadata::{MetadataMap, MetadataValue};
 
 const NAME: &str = "breakwater-meet-bin";
 

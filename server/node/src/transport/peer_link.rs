@@ -9,20 +9,20 @@ use proto::raft::peer_client::PeerClient;
 use proto::raft::{Batch, Envelope, Frame, frame};
 use protobuf::Message as _;
 use raft::eraftpb;
+use server_core::bootstrap::{Direction, NotAdmitted};
+use server_core::types::{GroupId, NodeId};
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
-use server_core::bootstrap::{Direction, NotAdmitted};
-use server_core::types::{GroupId, NodeId};
 
-use super::stored_addresses::to_pass_on;
-use crate::driver::message_bytes;
-use crate::metrics::PeerMetrics;
 use super::credentials::PeerCredentials;
 use super::handshake::{Introduction, greeting};
 use super::meet_header::MeetHeader;
+use super::stored_addresses::to_pass_on;
 use super::{FRAME_BYTES_MAX, STREAM_WINDOW_BYTES};
+use crate::driver::message_bytes;
+use crate::metrics::PeerMetrics;
 
 /// Messages that may wait for the stream.
 const QUEUE_MESSAGES_MAX: usize = 8_192;

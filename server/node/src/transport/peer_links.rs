@@ -5,23 +5,23 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 
 use raft::eraftpb;
+use server_core::bootstrap::Founders;
+use server_core::types::{GroupId, NodeId};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
-use server_core::bootstrap::Founders;
-use server_core::types::{GroupId, NodeId};
 
-use super::stored_addresses::StoredAddresses;
-use crate::driver::{OutgoingSnapshot, PeerSender, SentSnapshot};
-use crate::metrics::Metrics;
 use super::credentials::PeerCredentials;
 use super::handshake::Introduction;
 use super::meet_header::MeetHeader;
 use super::peer_link::{self, LinkConfig, LinkQueue};
 use super::snapshot_sender::{PeerEndpoints, SnapshotSender};
+use super::stored_addresses::StoredAddresses;
 use super::transfer::{Transfer, TransferOptions};
 use super::transfer_counts::TransferCounts;
+use crate::driver::{OutgoingSnapshot, PeerSender, SentSnapshot};
+use crate::metrics::Metrics;
 
 /// Addresses that are kept for one peer. A new one replaces the oldest.
 const ADDRESSES_MAX: usize = 4;

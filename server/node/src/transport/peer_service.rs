@@ -5,20 +5,20 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use proto::raft::peer_server::{Peer, PeerServer};
 use proto::raft::{Batch, Frame, Handshake, SnapshotFrame, StreamEnd, frame};
-use tokio::sync::watch;
-use tonic::{Request, Response, Status, Streaming};
 use server_core::bootstrap::{Greeting, Standing};
 use server_core::types::GroupId;
+use tokio::sync::watch;
+use tonic::{Request, Response, Status, Streaming};
 
-use crate::driver::NodeHandle;
-use crate::layers::{Layers, NoLayers};
-use crate::security::ConnectionHandle;
 use super::FRAME_BYTES_MAX;
 use super::handshake::{HandshakeVerifier, PeerServiceConfig};
 use super::meet_header::MeetHeader;
 use super::message::read_message;
 use super::snapshot_receiver::{SnapshotAnswers, SnapshotInbox, SnapshotReceiver};
 use super::transfer_counts::TransferCounts;
+use crate::driver::NodeHandle;
+use crate::layers::{Layers, NoLayers};
+use crate::security::ConnectionHandle;
 
 /// The receiving side of the peers' protocol.
 #[derive(Debug)]

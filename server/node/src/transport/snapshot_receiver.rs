@@ -6,19 +6,19 @@ use std::time::Duration;
 use proto::raft::{Handshake, SnapshotAnswer, SnapshotChunk, SnapshotFrame, SnapshotOffer};
 use proto::raft::{SnapshotReceived, snapshot_answer, snapshot_frame};
 use raft::eraftpb;
-use tokio::sync::{Semaphore, mpsc, watch};
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Status, Streaming};
 use server_core::snapshot::{FilePosition, ReceivedSnapshot, SnapshotError, SnapshotSink};
 use server_core::snapshot::{SnapshotMeta, SnapshotStaging};
 use server_core::types::{GroupId, NodeId};
+use tokio::sync::{Semaphore, mpsc, watch};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Status, Streaming};
 
-use crate::driver::NodeHandle;
-use crate::security::ConnectionHandle;
 use super::handshake::HandshakeVerifier;
 use super::meet_header::MeetHeader;
 use super::snapshot_offer::{CHUNK_BYTES_MAX, read_offer, to_wire};
 use super::transfer_counts::TransferCounts;
+use crate::driver::NodeHandle;
+use crate::security::ConnectionHandle;
 
 /// Snapshots that are received at once, each of another group.
 const INCOMING_MAX: usize = 4;

@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 use proto::raft::peer_client::PeerClient;
 use proto::raft::{SnapshotAnswer, SnapshotChunk, SnapshotFrame};
 use proto::raft::{snapshot_answer, snapshot_frame};
+use server_core::snapshot::{FilePosition, SnapshotMeta};
+use server_core::types::{GroupId, NodeId};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Endpoint;
 use tonic::{Request, Streaming};
-use server_core::snapshot::{FilePosition, SnapshotMeta};
-use server_core::types::{GroupId, NodeId};
 
 use super::credentials::PeerCredentials;
 use super::handshake::Introduction;

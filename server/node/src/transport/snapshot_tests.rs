@@ -10,12 +10,6 @@ use proto::raft::peer_server::{Peer, PeerServer};
 use proto::raft::{Frame, Handshake, SnapshotAnswer, SnapshotChunk, SnapshotFrame, StreamEnd};
 use proto::raft::{snapshot_answer, snapshot_frame};
 use raft::eraftpb;
-use tokio::io::AsyncReadExt;
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::sync::{mpsc, oneshot, watch};
-use tokio_stream::wrappers::TcpListenerStream;
-use tonic::transport::Endpoint;
-use tonic::{Code, Request, Response, Status, Streaming};
 use server_core::bootstrap::{Founders, FoundersRecord, Standing};
 use server_core::command::Versioned;
 use server_core::log_store::LogPosition;
@@ -25,6 +19,12 @@ use server_core::snapshot::{
     SnapshotLimits, SnapshotMeta, SnapshotSource, SnapshotStaging,
 };
 use server_core::types::{GroupId, LogIndex, NodeId, Term};
+use tokio::io::AsyncReadExt;
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio_stream::wrappers::TcpListenerStream;
+use tonic::transport::Endpoint;
+use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::handshake::HandshakeVerifier;
 use super::meet_header::MeetHeader;

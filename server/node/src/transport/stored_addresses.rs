@@ -11,8 +11,8 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use tokio::sync::watch;
 use server_core::types::NodeId;
+use tokio::sync::watch;
 
 /// A further old address replaces the oldest.
 const OLD_MAX: usize = 1_024;

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft::eraftpb;
-use tokio::task::JoinError;
-use tonic::{Code, Status};
 use server_core::snapshot::{SnapshotError, SnapshotSource};
 use server_core::types::{GroupId, NodeId};
+use tokio::task::JoinError;
+use tonic::{Code, Status};
 
 /// Options for sending snapshots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

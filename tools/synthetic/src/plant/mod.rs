@@ -27,7 +27,7 @@ use history::{Operation, Outcome, Value};
 use rand_chacha::ChaCha8Rng;
 
 /// Plants a violation into a valid history, searching for a place from this share of it on. Returns
-/// a description. None if there is no place.
+/// an adapter file. None if there is no place.
 pub(super) type PlantFn = fn(&mut [Operation], f64, &mut ChaCha8Rng) -> Option<String>;
 
 /// All positions, first from this share of the history on, then from its start.

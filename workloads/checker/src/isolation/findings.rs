@@ -10,7 +10,7 @@ const SHOWN_PER_KIND: usize = 4;
 
 /// The anomalies of a history.
 #[derive(Default)]
-pub struct Findings {
+pub(super) struct Findings {
     counts: BTreeMap<Kind, usize>,
     shown: Vec<(Kind, Anomaly)>,
     /// The kinds that count.

@@ -45,7 +45,7 @@ fn random_run(rng: &mut ChaCha8Rng, earlier: &[RunOutcome], failures: &[&str]) -
         ));
     }
     // Shards run at the same time, so times can be equal.
-    (run.ended_after, run.is_sealed, run.was_cut_short) =
+    (run.ended_after, run.is_simulated, run.was_cut_short) =
         (rng.random_range(0..9).into(), rng.random(), rng.random());
     run
 }

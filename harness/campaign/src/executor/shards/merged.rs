@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use platform::output;
 use report::exit_code::Tally;
 use runner::run::records::own_files;
-use runner::run::sealed_world::kept_files;
+use runner::run::simulation::kept_files;
 use serde::{Deserialize, Serialize};
 
 use super::ShardRecord;

@@ -30,7 +30,7 @@ const COUNT_MAX: u16 = 10_000;
 
 // No doc comment, which clap would take as the help of the whole command.
 #[derive(Debug, Clone, Default, Args)]
-pub(crate) struct ShardArgs {
+pub struct ShardArgs {
     /// Run only part I of N, counted from 1, on one of N machines; `merge` joins the parts
     #[arg(long, value_name = "I/N")]
     pub shard: Option<Shard>,
@@ -49,7 +49,7 @@ impl ShardArgs {
 /// Identifies one of the parts into which a campaign is split, written as `I/N`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub(crate) struct Shard {
+pub struct Shard {
     /// The `I` of `I/N`, counted from 1.
     index: u16,
     count: u16,

@@ -36,7 +36,7 @@ pub struct ShardRecord {
     pub(super) id: u64,
     /// The versions of the harness and of the system.
     pub version: String,
-    /// A description of the work of all shards together. Shards belong to one campaign only if
+    /// An adapter file of the work of all shards together. Shards belong to one campaign only if
     /// their plans are equal.
     pub(super) plan: String,
     /// The folder in which the shard was executed. The commands in its results contain this path.
@@ -115,7 +115,7 @@ impl ShardRun {
         Ok(run)
     }
 
-    pub fn shard(&self) -> Shard {
+    pub(crate) fn shard(&self) -> Shard {
         self.record.shard
     }
 
@@ -124,7 +124,7 @@ impl ShardRun {
         budget.saturating_sub(self.earlier)
     }
 
-    pub fn save(&self, is_finished: bool) -> anyhow::Result<()> {
+    pub(crate) fn save(&self, is_finished: bool) -> anyhow::Result<()> {
         let seconds = (self.earlier + self.began.elapsed()).as_secs_f64();
         let record = ShardRecord { seconds, is_finished, ..self.record.clone() };
         Ok(files::write_json(&own_files::claim(record.folder.join(SHARD))?, &record)?)
@@ -132,7 +132,7 @@ impl ShardRun {
 
     /// Saves the shard as finished. If the command was stopped, saves the shard as unfinished
     /// instead, and notes the stop in `tally`.
-    pub fn end(&self, runs: &ChildRuns, tally: &mut Tally) -> anyhow::Result<()> {
+    pub(crate) fn end(&self, runs: &ChildRuns, tally: &mut Tally) -> anyhow::Result<()> {
         if runs.is_stopped() {
             tally.stop_shard();
         }

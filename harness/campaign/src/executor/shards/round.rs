@@ -12,7 +12,7 @@ pub struct ShardSet {
 }
 
 /// The shards that the next merge should use.
-pub(crate) struct UnmergedShards {
+pub struct UnmergedShards {
     pub parts: Vec<Part>,
     /// One sentence for each system whose shards have all been merged before, so that nothing new
     /// is known about it.

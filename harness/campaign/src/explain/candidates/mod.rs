@@ -191,7 +191,7 @@ impl FailingPlan<'_> {
             }
         }
         let mut simulated = Vec::new();
-        if may_simulate && !self.spec.is_sealed() {
+        if may_simulate && !self.spec.is_simulated() {
             // A rate of 0 means no limit.
             let rate = if self.spec.rate > 0.0 { self.spec.rate } else { f64::MAX };
             let whole = self.short_run(&self.all(), hints, 1);

@@ -150,7 +150,7 @@ fn a_few_runs_find_the_earlier_step_that_is_needed_too() {
 #[test]
 fn a_real_run_is_first_tried_in_a_simulation() {
     let proposals = shortlist(&long_run(), true);
-    assert!(proposals[0].is_sealed() && proposals[0].steps.len() == 1);
-    assert!(proposals.iter().any(|spec| !spec.is_sealed()));
-    assert!(!shortlist(&long_run(), false).iter().any(RunSpec::is_sealed));
+    assert!(proposals[0].is_simulated() && proposals[0].steps.len() == 1);
+    assert!(proposals.iter().any(|spec| !spec.is_simulated()));
+    assert!(!shortlist(&long_run(), false).iter().any(RunSpec::is_simulated));
 }

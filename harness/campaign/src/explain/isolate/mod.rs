@@ -40,7 +40,7 @@ const SEEDS_MAX: usize = 8;
 /// The experiment that an [`Isolation`] needs next. [`Isolation::spec`] gives the options of its
 /// run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct NextExperiment(RunVariant);
+pub struct NextExperiment(RunVariant);
 
 /// The outcome of one run of a [`RunVariant`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -151,8 +151,8 @@ impl Isolation {
             *self = next;
         } else if proposal.is_none() {
             self.attempts.entry(variant).or_default().push(attempt);
-        } else if !self.variations.spec.is_sealed() && !has_system_worked(run) {
-            self.smaller.retain(|spec| !spec.is_sealed());
+        } else if !self.variations.spec.is_simulated() && !has_system_worked(run) {
+            self.smaller.retain(|spec| !spec.is_simulated());
             self.variations.baseline.may_simulate = false;
         }
         has_failed

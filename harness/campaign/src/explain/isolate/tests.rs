@@ -3,15 +3,15 @@ use runner::scenario::Step;
 
 use super::*;
 
-const DESCRIPTION: &str = "format = 2\nworkloads = ['register']\n[node]\nstart = ['true']\n\
+const ADAPTER_FILE: &str = "format = 2\nworkloads = ['register']\n[node]\nstart = ['true']\n\
     [client]\nrun = ['true']\n[settings.sync]\nabout = ''\nvalues = ['off', 'batch', 'on']\n";
 const LOST: &str = "anomaly = 'lost-element'";
 
 fn variations(steps: &[&str]) -> Variations {
-    let description = systems::Adapter::parse(DESCRIPTION, "db.toml", Path::new("/")).unwrap();
+    let adapter_file = systems::Adapter::parse(ADAPTER_FILE, "db.toml", Path::new("/")).unwrap();
     let spec =
         RunSpec::default().seed(0).steps(steps.iter().map(|text| text.parse().unwrap()).collect());
-    Variations { spec, baseline: ExperimentSpace::new(&description) }
+    Variations { spec, baseline: ExperimentSpace::new(&adapter_file) }
 }
 
 fn had(spec: &RunSpec) -> FaultsAndSettings {

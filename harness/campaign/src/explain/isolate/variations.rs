@@ -43,7 +43,7 @@ pub struct ExperimentSpace {
 
 impl ExperimentSpace {
     /// Allows all values of settings and all faults that the adapter file `description` supports.
-    pub fn new(description: &Adapter) -> ExperimentSpace {
+    pub fn new(adapter_file: &Adapter) -> ExperimentSpace {
         let values = |setting: &systems::Setting| {
             (setting.name.to_owned(), setting.values.iter().map(ToString::to_string).collect())
         };
@@ -51,12 +51,12 @@ impl ExperimentSpace {
         let options = SYSTEM_OPTIONS
             .iter()
             .map(|name| (format!("--{name}"), Vec::from_iter(usual.text(name))));
-        let kinds = FAULTS.iter().filter(|kind| missing_fault(description, kind).is_none());
+        let kinds = FAULTS.iter().filter(|kind| missing_fault(adapter_file, kind).is_none());
         ExperimentSpace {
-            settings: description.settings(),
-            allowed: description.settings().iter().map(values).chain(options).collect(),
+            settings: adapter_file.settings(),
+            allowed: adapter_file.settings().iter().map(values).chain(options).collect(),
             kinds: kinds.map(|kind| kind.name).collect(),
-            may_simulate: description.external.is_none(),
+            may_simulate: adapter_file.external.is_none(),
         }
     }
 

@@ -1,7 +1,7 @@
 //! Compares two runs with the same inputs.
 
 use nemesis::record::FaultRecord;
-use report::figures::{Figures, Scope};
+use report::metrics::{Metrics, Scope};
 use report::results::Results;
 use report::words;
 use workloads::checker::Verdict;
@@ -11,7 +11,7 @@ pub(super) struct RunOutcome<'a> {
     pub(super) results: &'a Results,
     pub(super) faults: &'a [FaultRecord],
     /// None for a run of an earlier release.
-    pub(super) figures: Option<Figures>,
+    pub(super) metrics: Option<Metrics>,
 }
 
 /// One line for each aspect: `aspect: before -> now`, or that it is the same.
@@ -77,7 +77,7 @@ fn operations(results: &Results) -> String {
 }
 
 fn served(run: &RunOutcome<'_>) -> String {
-    let row = run.figures.as_ref().and_then(|figures| figures.row(&Scope::default()));
+    let row = run.metrics.as_ref().and_then(|metrics| metrics.row(&Scope::default()));
     row.map_or("not recorded".to_owned(), |row| words::share(row.served, row.due))
 }
 
@@ -104,8 +104,8 @@ mod tests {
         let before = results(vec![fixtures::invalid_check()], &before_faults);
         let now = results(vec![fixtures::valid_check()], &now_faults);
         let lines = differences(
-            &RunOutcome { results: &before, faults: &before_faults, figures: None },
-            &RunOutcome { results: &now, faults: &now_faults, figures: None },
+            &RunOutcome { results: &before, faults: &before_faults, metrics: None },
+            &RunOutcome { results: &now, faults: &now_faults, metrics: None },
         );
         for line in [
             "verdict        invalid -> valid",

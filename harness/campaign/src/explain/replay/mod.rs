@@ -4,7 +4,7 @@
 //! seed. The timing of threads, kernel and clock is not an input: two runs with the same inputs
 //! differ in timing, and may differ in their verdict.
 //!
-//! In a sealed world timing is an input too, so the new history must be the same, byte for byte.
+//! In a simulation timing is an input too, so the new history must be the same, byte for byte.
 
 mod differences;
 
@@ -18,7 +18,7 @@ use report::recorded_run;
 use runner::failure::FaultEffects;
 use runner::run::detection::evidence;
 use runner::run::records::recorded_images;
-use runner::run::sealed_world::repetition::{self, Maker};
+use runner::run::simulation::repetition::{self, Maker};
 
 use self::differences::{RunOutcome, differences};
 use super::rerun::{self, RerunOptions};
@@ -49,29 +49,29 @@ pub fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> anyhow::Re
         .fold(rerun::unchanged(&spec.run)?, |run, subject| subject.applied_to(run));
     let before = recorded_run::results(&spec.run)?;
     let before_faults = recorded_run::faults(&spec.run)?;
-    let before_figures = recorded_run::figures(&spec.run)?;
+    let before_metrics = recorded_run::metrics(&spec.run)?;
     let maker = repetition::warn_of_maker(&spec.run);
     output::note(&format!("replaying {}", rerun.info.run));
     if before.facts.interrupted {
         show("original       was stopped early, so a complete replay differs from it\n");
     }
-    let description = again.adapter.as_deref();
+    let adapter_file = again.adapter.as_deref();
     let recorded = rerun.info.options["adapter"].as_str().map(Path::new);
-    if let Some(now) = description.filter(|_| description != recorded) {
+    if let Some(now) = adapter_file.filter(|_| adapter_file != recorded) {
         output::note(&format!("with the adapter file {}", now.display()));
     }
-    // A description that is given may be a repair, and has the images of today.
+    // An adapter file that is given may be a repair, and has the images of today.
     let has_only_moved = || {
-        description.map(Path::file_name) == recorded.map(Path::file_name)
+        adapter_file.map(Path::file_name) == recorded.map(Path::file_name)
             && recorded_images::of_run(&rerun.info).next().is_none()
-            && repetition::places_now(&spec.run, description).is_some()
-            && repetition::changes(&spec.run, description).is_empty()
+            && repetition::places_now(&spec.run, adapter_file).is_some()
+            && repetition::changes(&spec.run, adapter_file).is_empty()
     };
-    let must_repeat = again.is_sealed()
+    let must_repeat = again.is_simulated()
         && !before.facts.interrupted
         && (rerun.subject.is_none() || has_only_moved());
     if must_repeat {
-        repetition::warn_of_changes(&spec.run, description);
+        repetition::warn_of_changes(&spec.run, adapter_file);
     }
 
     let lead =
@@ -95,12 +95,12 @@ pub fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> anyhow::Re
             &RunOutcome {
                 results: &before,
                 faults: &before_faults,
-                figures: before_figures.clone(),
+                metrics: before_metrics.clone(),
             },
             &RunOutcome {
                 results: now,
                 faults: &recorded_run::faults(folder)?,
-                figures: recorded_run::figures(folder)?,
+                metrics: recorded_run::metrics(folder)?,
             },
         );
         show(&format!("{}\nreport         {}\n", lines.join("\n"), report(folder)));

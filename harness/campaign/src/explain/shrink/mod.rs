@@ -17,7 +17,7 @@
 //! Free cores run the tries and candidates that come next if the current try does not fail. They
 //! are dropped otherwise, so the result of a simulated run does not depend on the number of jobs.
 
-mod runner;
+mod candidate_runner;
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -32,13 +32,13 @@ use runner::run::RunSpec;
 use runner::run::command_line;
 use runner::run::detection;
 use runner::run::records::own_files;
-use runner::run::sealed_world::kept_files;
+use runner::run::simulation::kept_files;
 use runner::scenario::Rate;
 use runner::usage::{BadUsage, duration, with_defaults};
 use serde::{Deserialize, Serialize};
 use workloads::plural::counted;
 
-use self::runner::{CandidateRunner, Reproduction, ShrinkLimits, StopReason};
+use self::candidate_runner::{CandidateRunner, Reproduction, ShrinkLimits, StopReason};
 use super::Verbosity;
 use super::candidates::FailureHints;
 use super::rerun::{self, Rerun, RerunOptions};
@@ -277,7 +277,8 @@ pub fn shrink(runs: &ChildRuns, spec: &ShrinkSpec, progress: Verbosity) -> anyho
                 failed: result.failed as u32,
                 runs: (result.runs - result.undecided) as u32,
             };
-            test.finding.rate = Some(rate).filter(|rate| !smallest.is_sealed() && rate.failed > 0);
+            test.finding.rate =
+                Some(rate).filter(|rate| !smallest.is_simulated() && rate.failed > 0);
             test.into_scenario()
         }
         None => smallest.to_scenario(String::new()),

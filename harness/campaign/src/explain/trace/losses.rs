@@ -5,7 +5,7 @@ use report::disk_losses::{LostFile, lost_files};
 use report::recorded_run::RecordedRun;
 use report::trace::{Row, RowKind};
 use report::words::moment;
-use sealed::events::{Event, Observed};
+use tracer::events::{Event, Observed};
 
 /// Most files that are named.
 const FILES_MAX: usize = 8;

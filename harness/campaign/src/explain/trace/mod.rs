@@ -1,4 +1,4 @@
-//! Replays a sealed run with records of all events, and adds them to its report.
+//! Replays a simulated run with records of all events, and adds them to its report.
 //!
 //! ```text
 //! RUN ── replay ──> events with stacks, messages ── panels ──> trace.json ──> report.html
@@ -20,10 +20,10 @@ use report::trace::{self, Trace};
 use runner::failure::FaultEffects;
 use runner::run::RunSpec;
 use runner::run::records::own_files::{self, claim};
-use runner::run::sealed_world;
+use runner::run::spec::observation;
 use runner::run::spec::observation::Observation;
 use runner::scenario::triggered_at;
-use sealed::events::{Observed, PACKETS};
+use tracer::events::{Observed, PACKETS};
 
 use self::panels::WithoutLast;
 pub use self::panels::row;
@@ -32,7 +32,7 @@ use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::FolderLock;
 use crate::executor::pool::{ChildRun, Pool, Request};
 
-/// Replays a sealed run, and adds its trace to its report. `asked` are further moments to draw. None if
+/// Replays a simulated run, and adds its trace to its report. `asked` are further moments to draw. None if
 /// the user stopped the command.
 pub fn trace(runs: &ChildRuns, folder: &Path, asked: &[Duration]) -> anyhow::Result<Option<Trace>> {
     let contrast = Trace::read(folder).and_then(|earlier| earlier.contrast);
@@ -94,7 +94,7 @@ pub(crate) fn gather(
 
 fn records(replay: &ChildRun) -> anyhow::Result<(&Path, Observed)> {
     let folder = replay.folder_with_results()?;
-    Ok((folder, sealed_world::observed(folder)?))
+    Ok((folder, observation::observed(folder)?))
 }
 
 /// The run without the step at an event that began last; none if no such step began.

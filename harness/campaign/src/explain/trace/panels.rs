@@ -10,8 +10,8 @@ use report::results::Results;
 use report::trace::{Panel, Row, RowKind, Strike, Trace};
 use report::words::{self, moment};
 use runner::run::logs::node_logs;
-use sealed::events::{Call, Event, Kind, Message, Observed};
-use sealed::functions;
+use tracer::events::{Call, Event, Kind, Message, Observed};
+use tracer::functions;
 use workloads::checker::CounterexampleOperation;
 
 use super::losses::losses;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use report::trace::{Contrast, Row, RowKind};
-use sealed::events::{Kind, Observed, pattern};
+use tracer::events::{Kind, Observed, pattern};
 
 use crate::explain::trace::{call_row, row};
 

@@ -13,7 +13,7 @@ use report::trace::Contrast;
 use report::words;
 use runner::run::RunSpec;
 use runner::run::records::own_files;
-use runner::run::sealed_world;
+use runner::run::spec::observation;
 use runner::run::spec::observation::Observation;
 use systems::seed::stream;
 
@@ -112,7 +112,7 @@ impl Futures<'_> {
             if run.interrupted {
                 return self.pool.cancel(Signal::SIGKILL).map(|()| None).map_err(Into::into);
             }
-            let observed = sealed_world::observed(run.folder_with_results()?)?;
+            let observed = observation::observed(run.folder_with_results()?)?;
             let outcome = self.oracle.ask(&run.evidence());
             run.remove();
             let Some(names) = &names else {

@@ -1,4 +1,4 @@
-//! Finds the moment of a sealed run after which its violation was certain.
+//! Finds the moment of a simulated run after which its violation was certain.
 //!
 //! ```text
 //! the run  ────────────┬────────┬──┬─────────────> invalid
@@ -33,8 +33,9 @@ use report::recorded_run::{self, RecordedRun};
 use report::trace::{Contrast, Trace};
 use report::{files, node_log, words};
 use runner::failure::{FaultEffects, Signature};
+use runner::run::prepare::refusals;
 use runner::run::records::own_files;
-use runner::run::sealed_world::{self, repetition};
+use runner::run::simulation::repetition;
 use runner::usage::{BadUsage, duration, with_defaults};
 use serde::{Deserialize, Serialize};
 
@@ -72,7 +73,7 @@ pub struct WhySpec {
 }
 
 impl WhySpec {
-    /// Explains the sealed run in this folder, with the defaults of the command line.
+    /// Explains the simulated run in this folder, with the defaults of the command line.
     pub fn new(run: impl Into<PathBuf>) -> WhySpec {
         WhySpec { run: run.into(), ..with_defaults(&["RUN"]) }
     }
@@ -117,7 +118,7 @@ impl Explained {
 pub fn why(runs: &ChildRuns, spec: &WhySpec, progress: Verbosity) -> anyhow::Result<Explained> {
     let deadline = Instant::now() + spec.budget;
     let rerun = spec.rerun.open(&spec.run)?;
-    sealed_world::check_run(&spec.run, &rerun.info)?;
+    refusals::check_run(&spec.run, &rerun.info)?;
     let _lock = FolderLock::create(&spec.run.join(FOLDER))?;
     let Some(folder) = run_to_explain(runs, &spec.run, &rerun, progress)? else {
         return Ok(Explained::new(runs, None, None, "unknown: it was stopped\n".to_owned()));

@@ -26,11 +26,11 @@ use runner::scenario::{Identity, Scenario};
 
 use self::clues::FailureContext;
 use crate::acceptance::EntrySignatures;
-use crate::evaluation::released::FindingJson;
 use crate::evaluation::{Campaign, Evaluation, FailureAge, finding_file};
 use crate::explain::kept_test::{self, KeptTest};
 use crate::grouping::Finding;
 use crate::outcome::{RunFailure, ShrinkStage, UsualLines};
+use crate::stored::findings::FindingJson;
 
 const EXTENSIONS: [&str; 3] = ["html", "md", "toml"];
 /// The options of a run that change the system under test, and are therefore listed on the page.
@@ -83,13 +83,13 @@ pub(crate) struct FindingPages {
 
 impl FindingPages {
     /// Number of findings at the last call of [`FindingPages::write`].
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.written.len()
     }
 
     /// Writes the files into the campaign's folder `root`. `rare_calls` selects the functions of a trace
     /// that few other runs called.
-    pub fn write(
+    pub(crate) fn write(
         &mut self,
         root: &Path,
         campaign: &mut Campaign,
@@ -183,8 +183,8 @@ impl ShownRun {
         let mut scenario = kept_test(folder, finding, evaluation)?;
         scenario.about = finding.title();
         let clues = FailureContext::new(folder, &recorded, &failure, usual);
-        let figures = recorded_run::figures(folder).ok().flatten();
-        let is_overloaded = figures.is_some_and(|figures| figures.is_overloaded());
+        let metrics = recorded_run::metrics(folder).ok().flatten();
+        let is_overloaded = metrics.is_some_and(|metrics| metrics.is_overloaded());
         Some(ShownRun { recorded, results, failure, clues, scenario, is_overloaded })
     }
 
@@ -395,7 +395,7 @@ impl BugReport<'_> {
             }
             None => "The scenario is not shrunk. ",
         };
-        text += if self.finding.smallest.run.is_sealed {
+        text += if self.finding.smallest.run.is_simulated {
             "It runs in a deterministic simulation, and repeats exactly with the same programs on the same kind of machine. Elsewhere, `replay` the folder of its run, which keeps these programs, or add --runs 20."
         } else {
             "Timing varies between runs, so add --runs 20 to reproduce the failure."

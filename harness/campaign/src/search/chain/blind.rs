@@ -8,8 +8,8 @@ use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
 use runner::scenario::Step;
-use sealed::events::Kind;
-use sealed::triggers::{Effect, Scope, Trigger};
+use tracer::events::Kind;
+use tracer::triggers::{Effect, Scope, Trigger};
 
 use super::catch_up;
 use super::episode::{Cluster, Episode, MOMENT, for_power_loss, millis, step};

@@ -10,8 +10,8 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
-use sealed::events::Kind;
-use sealed::triggers::{Effect, Trigger, Whose};
+use tracer::events::Kind;
+use tracer::triggers::{Effect, Trigger, Whose};
 
 use super::episode::{Cluster, Episode, MOMENT, step};
 use super::faults::{COMMAND, SNAPSHOT};

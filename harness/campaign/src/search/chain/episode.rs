@@ -10,8 +10,8 @@ use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use runner::run::RunSpec;
 use runner::scenario::{self, Setting, Step};
-use sealed::events::Kind;
-use sealed::triggers::{Effect, Scope, Trigger};
+use tracer::events::Kind;
+use tracer::triggers::{Effect, Scope, Trigger};
 
 use super::faults::{COMMAND, Choice};
 use super::{Attempt, Outline};
@@ -98,7 +98,7 @@ impl Episode {
 /// The cluster of a run, with the faults that it may get.
 pub(super) struct Cluster<'a> {
     pub(super) shape: ClusterShape,
-    pub(super) is_sealed: bool,
+    pub(super) is_simulated: bool,
     pub(super) usable: &'a [&'static str],
     /// The names of the `[[fault]]`s that it may get.
     pub(super) commands: Vec<String>,
@@ -110,12 +110,12 @@ pub(super) struct Cluster<'a> {
 impl<'a> Cluster<'a> {
     pub(super) fn new(outline: &Outline<'a>, spec: &RunSpec) -> Cluster<'a> {
         let Outline { space, usable, failover, chooser, sites, .. } = *outline;
-        let commands = space.description.own_faults().iter().filter(|fault| {
-            usable.contains(&COMMAND) && (!spec.is_sealed() || fault.is_drawn_sealed())
+        let commands = space.adapter_file.own_faults().iter().filter(|fault| {
+            usable.contains(&COMMAND) && (!spec.is_simulated() || fault.is_drawn_simulated())
         });
         Cluster {
             shape: ClusterShape { nodes: space.nodes(spec), keep_quorum: spec.keep_quorum },
-            is_sealed: spec.is_sealed(),
+            is_simulated: spec.is_simulated(),
             usable,
             commands: commands.map(|fault| fault.name.clone()).collect(),
             failover,
@@ -166,7 +166,7 @@ impl<'a> Cluster<'a> {
         let kind = nemesis::faults::kind_of(effect);
         let variant = trigger.to_string();
         let takes_quorum = matches!(trigger.scope, Scope::All | Scope::Majority | Scope::Others);
-        let is_possible = self.is_sealed
+        let is_possible = self.is_simulated
             && self.has(kind.name)
             && !(takes_quorum && self.shape.keep_quorum)
             && nemesis::faults::trigger(kind, &variant, self.shape.nodes).is_ok();

@@ -37,7 +37,7 @@ pub(in crate::search) enum Choice {
     Plain(&'static str),
     /// The staged variants of a kind.
     Staged(&'static str),
-    /// A `[[fault]]` of the description.
+    /// A `[[fault]]` of the adapter file.
     Command(String),
     /// A node is away while the others compact their logs, and then has to catch up.
     CatchUp,

@@ -7,7 +7,7 @@ use nemesis::fault::{ClusterShape, fault_kind};
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
-use report::figures::Limit;
+use report::metrics::Limit;
 
 use super::episode::{Cluster, Episode, step};
 use super::faults::{Choice, Menu};

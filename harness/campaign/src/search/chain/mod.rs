@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use report::figures::Limit;
+use report::metrics::Limit;
 use runner::run::prepare::resolved::ENDING_LEAD;
 use runner::run::spec::Ending;
 use runner::scenario::Step;
@@ -113,13 +113,13 @@ pub(super) struct Attempt {
 
 /// What the search must remember of a chain.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Chain {
+pub struct Chain {
     pub(super) attempts: Vec<Attempt>,
     pub(super) has_outage: bool,
     pub(super) has_catch_up: bool,
     pub(super) is_storm: bool,
     /// The techniques that the run uses. The benchmark compares runs with and without each.
-    pub(super) techniques: BTreeSet<Technique>,
+    pub techniques: BTreeSet<Technique>,
     /// The kind of [`Purpose::OneKind`].
     pub(super) only_kind: Option<&'static str>,
     /// The state of the survey after it, if it is a part of that.
@@ -250,7 +250,7 @@ pub(super) fn draw(
     let given_end = space.names("time-limit").then(|| trial.spec.time_limit.saturating_sub(END));
     let latest_end = given_end.unwrap_or(length_max.saturating_sub(END));
     let mut at = START + millis(rng, 0..=400);
-    // A description that names an interval asks for as much rest between faults.
+    // An adapter file that names an interval asks for as much rest between faults.
     let mut pause =
         if space.names("interval") { PAUSE.max(trial.spec.interval / 2) } else { PAUSE };
     match purpose {

@@ -23,8 +23,8 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use runner::scenario::Step;
-use sealed::events::Kind;
-use sealed::triggers::{Effect, Scope, Trigger, Whose};
+use tracer::events::Kind;
+use tracer::triggers::{Effect, Scope, Trigger, Whose};
 
 use super::episode::{Cluster, Episode, for_power_loss, step};
 use crate::search::plan::Technique;

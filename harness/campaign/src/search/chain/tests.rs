@@ -6,7 +6,7 @@ use report::results::{NodeRole, RoleSample};
 use runner::run::prepare::subject::Subject;
 use runner::run::{RunSpec, World};
 use runner::scenario::{self, BegunStep, Setting};
-use sealed::events::{Event, Kind, Observed};
+use tracer::events::{Event, Kind, Observed};
 
 use super::*;
 use crate::search::function_coverage::FunctionCoverage;
@@ -16,7 +16,7 @@ fn store() -> Space {
     Space::new(&Subject::resolve("store", None, Path::new("results")).unwrap(), "").unwrap()
 }
 
-fn sealed() -> GeneratedCase {
+fn simulated() -> GeneratedCase {
     GeneratedCase::new(
         RunSpec::default().world(World::Sealed).nodes(3).duration(Duration::from_secs(20)),
     )
@@ -48,7 +48,7 @@ fn sites() -> Sites {
     let leader: NodeRole = serde_json::from_str(r#"{ "role": "leader", "term": 1 }"#).unwrap();
     let roles = [RoleSample { time: 0, nodes: [(platform::NodeId(1), leader)].into() }];
     let source = Source {
-        trial: &sealed(),
+        trial: &simulated(),
         options: [("snapshot-entries".to_owned(), "10000".to_owned())].into(),
         begun: &begun,
         roles: &roles,
@@ -96,7 +96,7 @@ fn windows<'a>(sites: &'a Sites, key: &str, window: Window) -> Purpose<'a> {
 /// The first episode of a chain that begins with this window.
 fn episode(key: &str, window: Window) -> String {
     let sites = sites();
-    let mut trial = sealed();
+    let mut trial = simulated();
     let attempts = chain(&store(), &sites, windows(&sites, key, window), &mut trial, 1).attempts;
     assert_eq!((attempts[0].site.as_str(), attempts[0].window), (key, window));
     let end = attempts[0].step.at + attempts[0].step.length;
@@ -150,7 +150,7 @@ fn the_survey_has_one_fault_at_a_time_and_goes_on_in_the_next_chain() {
     let mut survey = Survey::default();
     let mut kinds = Vec::new();
     while !survey.is_complete {
-        let mut trial = GeneratedCase::new(sealed().spec.duration(Duration::from_secs(10)));
+        let mut trial = GeneratedCase::new(simulated().spec.duration(Duration::from_secs(10)));
         let next =
             chain(&space, &Sites::default(), Purpose::Survey(survey.episodes), &mut trial, 1);
         assert!(next.survey.unwrap() > survey);
@@ -193,7 +193,7 @@ fn a_site_that_came_before_any_fault_is_awaited_from_the_start() {
 
 #[test]
 fn a_site_is_left_to_runs_with_the_options_that_it_needs() {
-    let mut trial = sealed();
+    let mut trial = simulated();
     let sites = sites();
     let purpose = windows(&sites, "sync log", Window::Stall);
     assert!(chain(&store(), &sites, purpose, &mut trial.clone(), 1).attempts.len() > 1);
@@ -207,7 +207,7 @@ fn a_run_accepts_every_chain_and_a_given_time_limit_holds() {
     short.fix_time_limit(Duration::from_secs(7));
     let sites = sites();
     for seed in 0..300 {
-        let mut trial = sealed();
+        let mut trial = simulated();
         trial.spec.nodes = [3, 3, 1, 5][seed as usize % 4];
         trial.spec.keep_quorum = seed % 7 == 0 && trial.spec.nodes > 1;
         trial.spec.world = if seed % 3 == 0 { World::Real } else { World::Sealed };
@@ -243,7 +243,7 @@ fn a_storm_has_many_short_faults_and_leaves_out_what_it_should() {
     let (space, sites) = (store(), Sites::default());
     let steps = |without: &[Technique]| {
         let of_seed = |seed| {
-            let mut trial = sealed();
+            let mut trial = simulated();
             assert!(chain(&space, &sites, Purpose::Storm(without), &mut trial, seed).is_storm);
             trial.spec.steps
         };

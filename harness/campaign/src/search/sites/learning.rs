@@ -8,7 +8,7 @@ use report::results::RoleSample;
 use runner::run::combined;
 use runner::run::prepare::resolved::ENDING_LEAD;
 use runner::scenario::{BegunStep, Step};
-use sealed::events::{self, Call, Event, Kind, Observed};
+use tracer::events::{self, Call, Event, Kind, Observed};
 
 use super::cause::{COMMANDS, SHORT};
 use super::{Cause, SITES_MAX, Site, Sites, Timing, key};
@@ -46,7 +46,7 @@ const BURST_MAX: usize = 25;
 const NO_DATA: [&str; 2] = ["__pycache__", "/mnt/run/assertions/"];
 
 /// A run whose events are learned.
-pub struct Source<'a> {
+pub(crate) struct Source<'a> {
     pub(in crate::search) trial: &'a GeneratedCase,
     /// Its options that change the system, by their long names.
     pub(in crate::search) options: BTreeMap<String, String>,

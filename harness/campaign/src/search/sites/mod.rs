@@ -16,9 +16,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
-use sealed::events::Kind;
-use sealed::functions;
 use serde::{Deserialize, Serialize};
+use tracer::events::Kind;
+use tracer::functions;
 
 pub(super) use self::cause::{Cause, Timing};
 pub(super) use self::learning::Source;

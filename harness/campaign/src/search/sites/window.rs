@@ -1,7 +1,7 @@
 //! The ways to hit a site.
 
-use sealed::events::Kind;
 use serde::{Deserialize, Serialize};
+use tracer::events::Kind;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

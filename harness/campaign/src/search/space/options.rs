@@ -11,7 +11,7 @@ use crate::explain::isolate::ExperimentSpace;
 use crate::outcome::GeneratedCase;
 use crate::search::switches::{Chooser, Kind, Offer, Pairs, Switches};
 
-/// Most combinations of options and settings that are drawn until the description accepts one.
+/// Most combinations of options and settings that are drawn until the adapter file accepts one.
 const ATTEMPTS_MAX: usize = 200;
 /// Among the options of a system, this precedes the name of a single setting.
 const SETTING: &str = "settings.";
@@ -29,7 +29,7 @@ const OF_THE_TEST: [&str; 9] = [
 ];
 
 impl Space {
-    /// Draws options and settings that the description accepts, and prefers those that are new to the
+    /// Draws options and settings that the adapter file accepts, and prefers those that are new to the
     /// other switches of the run.
     pub(in crate::search) fn choose(
         &self,
@@ -58,7 +58,7 @@ impl Space {
         names.into_iter().map(|name| Kind::Setting.named(name)).collect()
     }
 
-    /// The run with options and settings that the description accepts, and with a plain setup and a
+    /// The run with options and settings that the adapter file accepts, and with a plain setup and a
     /// synced first start if it allows them.
     pub(in crate::search) fn plain(&self, spec: RunSpec) -> RunSpec {
         let wanted = [("setup", "plain"), ("first-start", "synced")];
@@ -85,7 +85,7 @@ impl Space {
         options
     }
 
-    /// A combination that the description accepts, or its reason for refusing the last one.
+    /// A combination that the adapter file accepts, or its reason for refusing the last one.
     pub(super) fn accepted_options(&self) -> Result<Options, BadUsage> {
         let mut rng = ChaCha8Rng::seed_from_u64(0);
         let mut attempt = || {
@@ -105,9 +105,9 @@ impl Space {
         self.described_options().filter(|name| !OF_THE_TEST.contains(name))
     }
 
-    /// The run with the default of each setting whose default is drawn, if the description allows that.
+    /// The run with the default of each setting whose default is drawn, if the adapter file allows that.
     fn with_default_settings(&self, spec: RunSpec) -> RunSpec {
-        let defaults = ExperimentSpace::new(&self.description).settings_of(&RunSpec::default());
+        let defaults = ExperimentSpace::new(&self.adapter_file).settings_of(&RunSpec::default());
         let is_default = |choice: &&String| {
             defaults.iter().any(|(name, value)| **choice == format!("{name}={value}"))
         };
@@ -119,7 +119,7 @@ impl Space {
         if !self.settings.is_empty() && self.check(&plain).is_ok() { plain } else { spec }
     }
 
-    /// The trial with the fewest nodes, if the description allows that.
+    /// The trial with the fewest nodes, if the adapter file allows that.
     pub(in crate::search) fn with_fewest_nodes(&self, trial: GeneratedCase) -> GeneratedCase {
         let numbers = self.options.get("nodes").into_iter().flatten();
         let numbers = numbers.filter_map(|nodes| nodes.parse::<u16>().ok());
@@ -138,7 +138,7 @@ impl Space {
 
     /// The options and settings of a run that change the code which a node runs.
     pub(in crate::search) fn system_options(&self, spec: &RunSpec) -> Options {
-        let of_clients = self.description.client_settings();
+        let of_clients = self.adapter_file.client_settings();
         let of_nodes = settings(spec)
             .filter_map(|setting| setting.split_once('='))
             .filter(|(name, _)| !of_clients.contains(name));
@@ -149,7 +149,7 @@ impl Space {
             .collect()
     }
 
-    /// The first value that the description has for each of those.
+    /// The first value that the adapter file has for each of those.
     pub(in crate::search) fn first_options(&self) -> Options {
         let first = |name: &str| Some((name.to_owned(), self.options[name].first()?.clone()));
         let spec =
@@ -159,7 +159,7 @@ impl Space {
         self.system_options(&spec.settings(&settings.join(",")))
     }
 
-    /// The trial with these options of an earlier run, as far as the description allows them.
+    /// The trial with these options of an earlier run, as far as the adapter file allows them.
     pub(in crate::search) fn with_options(
         &self,
         mut trial: GeneratedCase,

@@ -33,7 +33,7 @@ fn built_in(name: &str) -> Space {
 }
 
 /// The choices for a user's file with this text, with these settings fixed.
-fn described(text: &str, fixed: &str) -> Result<Space, String> {
+fn adapted(text: &str, fixed: &str) -> Result<Space, String> {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("mine.toml");
     std::fs::write(&path, text).unwrap();
@@ -43,12 +43,12 @@ fn described(text: &str, fixed: &str) -> Result<Space, String> {
 
 /// The choices for etcd, also on a machine without it.
 fn etcd() -> Space {
-    let text = systems::description_text("etcd").unwrap();
+    let text = systems::adapter_file_text("etcd").unwrap();
     let text = text.replace("{{ program('etcd') }}", "echo");
-    described(&text.replace("--version", "etcd Version: 3.5.0"), "").unwrap()
+    adapted(&text.replace("--version", "etcd Version: 3.5.0"), "").unwrap()
 }
 
-/// A description with two workloads, followed by these tables.
+/// An adapter file with two workloads, followed by these tables.
 fn mine(more: &str) -> String {
     let start = "format = 2\nworkloads = ['register', 'set']\n[node]\nstart = ['true']\n";
     format!("{start}[client]\nrun = ['true']\n{more}")
@@ -128,21 +128,21 @@ fn both_worlds_have_faults_of_packets() {
 }
 
 #[test]
-fn a_sealed_search_makes_no_simulated_runs() {
+fn a_simulated_search_makes_no_simulated_runs() {
     let plan = |world| Plan { space: built_in("store"), ..search(world, 1).plan };
-    crate::search::simulated::EXPLORER.get_or_init(|| |_| ());
-    assert!(plan(None).simulates());
-    assert!(!plan(Some(World::Sealed)).simulates());
+    crate::search::exploration::EXPLORER.get_or_init(|| |_| ());
+    assert!(plan(None).explores());
+    assert!(!plan(Some(World::Sealed)).explores());
 }
 
 #[test]
-fn a_machine_without_sealed_worlds_makes_real_runs() {
+fn a_machine_without_simulations_makes_real_runs() {
     let mut search = search(None, 2);
     let mut corpus = Corpus::default();
-    let [sealed, real] = [(); 2].map(|()| search.step(&mut corpus));
-    let [sealed, real] = [sealed, real].map(|job| search.ended(&job.name).unwrap().trial);
-    assert!(!search.gives_up_sealed_world(&real, true));
-    assert!(search.gives_up_sealed_world(&sealed, true));
+    let [simulated, real] = [(); 2].map(|()| search.step(&mut corpus));
+    let [simulated, real] = [simulated, real].map(|job| search.ended(&job.name).unwrap().trial);
+    assert!(!search.gives_up_simulation(&real, true));
+    assert!(search.gives_up_simulation(&simulated, true));
     assert!((0..5).all(|_| has(&search.step(&mut corpus), "--world=real")));
 }
 
@@ -163,24 +163,24 @@ fn a_continued_search_goes_on_as_if_it_had_not_ended() {
 }
 
 #[test]
-fn a_sealed_world_that_has_worked_is_given_up_after_three_failures_in_a_row() {
+fn a_simulation_that_has_worked_is_given_up_after_three_failures_in_a_row() {
     let mut search = search(None, 2);
     let job = search.step(&mut Corpus::default());
-    let sealed = search.ended(&job.name).unwrap().trial;
+    let simulated = search.ended(&job.name).unwrap().trial;
     let failures = [false, true, true, false, true, true, true, true];
-    let given_up = failures.map(|has_failed| search.gives_up_sealed_world(&sealed, has_failed));
+    let given_up = failures.map(|has_failed| search.gives_up_simulation(&simulated, has_failed));
     assert_eq!(given_up, [false, false, false, false, false, false, true, false]);
 }
 
 #[test_tiers::tier(ci)]
-fn a_copy_of_a_built_in_description_gives_the_same_runs() {
-    let copy = described(systems::description_text("store").unwrap(), "").unwrap();
+fn a_copy_of_a_built_in_adapter_file_gives_the_same_runs() {
+    let copy = adapted(systems::adapter_file_text("store").unwrap(), "").unwrap();
     assert_eq!(jobs(copy), jobs(built_in("store")));
 }
 
 #[test]
-fn a_plain_description_gets_three_nodes_and_no_faults_of_operators() {
-    let jobs = jobs(described(&mine(""), "").unwrap());
+fn a_plain_adapter_file_gets_three_nodes_and_no_faults_of_operators() {
+    let jobs = jobs(adapted(&mine(""), "").unwrap());
     assert_eq!(values(&jobs, "nodes"), ["3"]);
     assert_eq!(values(&jobs, "settings"), [""; 0]);
     let kinds = kinds(&jobs);
@@ -190,8 +190,8 @@ fn a_plain_description_gets_three_nodes_and_no_faults_of_operators() {
 }
 
 #[test]
-fn a_description_that_refuses_three_nodes_gets_as_many_as_it_needs() {
-    let space = described(&mine("[[refuse]]\nif = 'nodes < 6'\nreason = 'too few'"), "");
+fn an_adapter_file_that_refuses_three_nodes_gets_as_many_as_it_needs() {
+    let space = adapted(&mine("[[refuse]]\nif = 'nodes < 6'\nreason = 'too few'"), "");
     assert_eq!(values(&jobs(space.unwrap()), "nodes"), ["6"]);
 }
 
@@ -199,7 +199,7 @@ fn a_description_that_refuses_three_nodes_gets_as_many_as_it_needs() {
 fn operators_and_own_faults_are_drawn() {
     let more = "[operators]\ntransfer = ['true']\n\
                 [[fault]]\nname = 'own'\ninstall = ['true']\nheal = ['true']";
-    let jobs = jobs(described(&mine(more), "").unwrap());
+    let jobs = jobs(adapted(&mine(more), "").unwrap());
     let kinds = kinds(&jobs);
     assert!(kinds.contains("transfer") && kinds.contains("command") && !kinds.contains("wipe"));
     assert!(
@@ -215,21 +215,21 @@ const SETTINGS: &str = "[settings.w]\nabout = 'w'\nvalues = ['all', '1', '0']\nh
 #[test_tiers::tier(ci)]
 fn settings_are_drawn_from_their_values_for_a_search_unless_they_are_fixed() {
     let drawn =
-        |fixed| values(&jobs(described(&mine(SETTINGS), fixed).unwrap()), "settings").join(" ");
+        |fixed| values(&jobs(adapted(&mine(SETTINGS), fixed).unwrap()), "settings").join(" ");
     assert_eq!(drawn(""), "w=1 w=all");
     assert_eq!(drawn("j=off"), "j=off,w=1 j=off,w=all");
     assert_eq!(drawn("w=0"), "w=0");
-    assert!(described(&mine(SETTINGS), "w=2").err().unwrap().contains("w cannot be"));
+    assert!(adapted(&mine(SETTINGS), "w=2").err().unwrap().contains("w cannot be"));
 }
 
 #[test_tiers::tier(ci)]
-fn every_run_is_one_that_the_description_accepts() {
+fn every_run_is_one_that_the_adapter_file_accepts() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("mine.toml");
     let options = "nodes = [1, 2], time-limit = ['9s'], faults = ['kill', 'partition', 'partial']";
     let text = mine(&format!("{SETTINGS}[hunt]\noptions = {{ {options} }}"));
     std::fs::write(&path, &text).unwrap();
-    let jobs = jobs(described(&text, "").unwrap());
+    let jobs = jobs(adapted(&text, "").unwrap());
     assert_eq!(values(&jobs, "nodes"), ["1", "2"]);
     assert!(kinds(&jobs).is_subset(&["kill", "partition", "none"].into()));
     for Job { spec, .. } in jobs {
@@ -246,12 +246,12 @@ fn options_that_no_run_takes_are_refused_before_the_search() {
         ("faults = ['transfer']", "it needs operators.transfer"),
         ("workload = ['bank']", "unknown workload"),
     ] {
-        let refused = described(&mine(&format!("[hunt]\noptions = {{ {options} }}")), "");
+        let refused = adapted(&mine(&format!("[hunt]\noptions = {{ {options} }}")), "");
         let message = refused.err().unwrap();
         assert!(message.contains("mine.toml") && message.contains(reason), "{message}");
     }
     let one_node = mine(&format!("{SETTINGS}[hunt]\noptions = {{ nodes = [1] }}"));
-    assert!(described(&one_node, "w=all").err().unwrap().contains("it needs a second node"));
+    assert!(adapted(&one_node, "w=all").err().unwrap().contains("it needs a second node"));
 }
 
 #[test]
@@ -271,7 +271,7 @@ fn the_first_runs_have_every_workload() {
 
 #[test]
 fn one_of_the_first_runs_has_an_outage_of_over_ten_seconds() {
-    let jobs = jobs(described(&mine(""), "").unwrap());
+    let jobs = jobs(adapted(&mine(""), "").unwrap());
     let longest = |jobs: &[Job]| {
         jobs.iter().flat_map(|job| &job.spec.steps).map(|step| step.length.as_secs()).max()
     };
@@ -280,7 +280,7 @@ fn one_of_the_first_runs_has_an_outage_of_over_ten_seconds() {
 
 #[test]
 fn the_first_runs_have_one_ordinary_kind_of_fault_each_and_file_damage_comes_last() {
-    let jobs = jobs(described(&mine(""), "").unwrap());
+    let jobs = jobs(adapted(&mine(""), "").unwrap());
     for (job, kind) in jobs.chunks(1).zip(["partition", "kill", "pause"]) {
         assert_eq!(kinds(job), [kind, "none"].into());
         assert_eq!(job[0].spec.ending, runner::run::spec::Ending::None);
@@ -291,24 +291,24 @@ fn the_first_runs_have_one_ordinary_kind_of_fault_each_and_file_damage_comes_las
 }
 
 #[test]
-fn the_options_of_a_description_hold_unless_the_search_has_choices() {
+fn the_options_of_an_adapter_file_hold_unless_the_search_has_choices() {
     let options =
         "[options]\nnodes = 4\nkeys = 2\nwithout-operations = 'cas'\nfaults = 'kill,pause'";
-    let space = described(&mine(&format!("{options}\n[hunt.options]\nkeys = [1, 3]")), "").unwrap();
+    let space = adapted(&mine(&format!("{options}\n[hunt.options]\nkeys = [1, 3]")), "").unwrap();
     assert_eq!(space.without_operations.as_deref(), Some("cas"));
     let jobs = jobs(space);
     assert_eq!([values(&jobs, "nodes"), values(&jobs, "keys")].concat(), ["4", "1", "3"]);
     assert_eq!(kinds(&jobs), ["kill", "pause", "none"].into());
     for (options, reason) in [("nodes = 0", "options.nodes: invalid"), ("node = 3", "unknown name")]
     {
-        let refused = described(&mine(&format!("[options]\n{options}")), "").err().unwrap();
+        let refused = adapted(&mine(&format!("[options]\n{options}")), "").err().unwrap();
         assert!(refused.contains("mine.toml") && refused.contains(reason), "{refused}");
     }
 }
 
 #[test]
 fn later_runs_avoid_each_trigger_of_a_failure() {
-    let space = described(&mine(""), "").unwrap();
+    let space = adapted(&mine(""), "").unwrap();
     let mut search = Search::new(Plan { space, ..search(Some(World::Sealed), 1).plan });
     let mut corpus = Corpus::default();
     let triggers = example("fault:partition fault:pause");
@@ -361,9 +361,9 @@ fn the_first_runs_have_every_kind_of_fault() {
 }
 
 #[test]
-fn a_long_outage_gets_twice_its_length_to_recover_unless_the_description_has_a_limit() {
+fn a_long_outage_gets_twice_its_length_to_recover_unless_the_adapter_file_has_a_limit() {
     let limits = |hunt: &str| {
-        let space = described(&mine(hunt), "").unwrap();
+        let space = adapted(&mine(hunt), "").unwrap();
         let mut search = Search::new(Plan { space, ..search(Some(World::Sealed), 1).plan });
         let mut corpus = Corpus::default();
         let jobs = Vec::from_iter((0..80).map(|_| search.step(&mut corpus)));
@@ -379,7 +379,7 @@ fn a_long_outage_gets_twice_its_length_to_recover_unless_the_description_has_a_l
 #[test]
 fn a_slow_system_gets_long_runs_a_low_rate_and_outages_around_its_failover() {
     let mut search = Search::new(Plan {
-        space: described(&mine(""), "").unwrap(),
+        space: adapted(&mine(""), "").unwrap(),
         ..search(Some(World::Real), 1).plan
     });
     let measured = serde_json::json!({ "measured": { "starts": [12], "failovers": [21] } });
@@ -438,7 +438,7 @@ fn each_feature_soon_meets_a_catch_up_and_most_runs_have_three_nodes() {
 
 #[test]
 fn a_documented_loss_keeps_its_fault_only_out_of_the_runs_with_its_setting() {
-    let mut space = described(&mine(SETTINGS), "").unwrap();
+    let mut space = adapted(&mine(SETTINGS), "").unwrap();
     space.exclude(&"fault:power-loss".parse().unwrap(), &["w=1".to_owned()].into(), 3);
     let mut jobs = jobs(space);
     jobs.retain(|job| {

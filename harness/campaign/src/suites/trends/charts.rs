@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use crate::comparison::case_figures::Distribution;
+use crate::comparison::case_metrics::Distribution;
 use crate::comparison::series::{Kind, MILLION, NOT_SERVED, Series};
 
 const VIEW_BOX: &str = "0 0 330 132";
@@ -28,7 +28,7 @@ const UNSERVED_X: u64 = RIGHT - 2 * BIN_WIDTH;
 /// One night of a trend.
 pub(super) struct Point<'a> {
     pub(super) night: &'a str,
-    /// None if the night did not measure the figure.
+    /// None if the night did not measure the metric.
     pub(super) series: Option<&'a Series>,
     pub(super) is_regression: bool,
 }
@@ -40,7 +40,7 @@ fn quartiles(series: &Series) -> [u64; 2] {
 }
 
 /// Draws the nights from left to right, on an axis that begins at zero.
-pub(super) fn trend(figure: &str, kind: Kind, points: &[Point<'_>]) -> Markup {
+pub(super) fn trend(metric: &str, kind: Kind, points: &[Point<'_>]) -> Markup {
     let all = || points.iter().filter_map(|point| point.series);
     let values = || all().flat_map(quartiles).chain(all().map(Series::median));
     let highest = values()
@@ -71,7 +71,7 @@ pub(super) fn trend(figure: &str, kind: Kind, points: &[Point<'_>]) -> Markup {
     }
     let top = if kind == Kind::Unserved { Some(0) } else { highest };
     html! {
-        svg viewBox=(VIEW_BOX) role="img" aria-label={ "trend of " (figure) } {
+        svg viewBox=(VIEW_BOX) role="img" aria-label={ "trend of " (metric) } {
             (axis(&top.map(|top| kind.text(top)).unwrap_or_default()))
             @if values().any(|value| value >= NOT_SERVED) { text x="0" y=(ABOVE + 4) { "not served" } }
             path.spread d=(bars) {}

@@ -1,17 +1,17 @@
-//! `trends.html`: the figures of each case from night to night, and its latency histogram. Pure.
+//! `trends.html`: the metrics of each case from night to night, and its latency histogram. Pure.
 
 mod charts;
 
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
-use report::figures::Phase;
+use report::metrics::Phase;
 use report::words;
 use systems::seed::stream;
 
 use self::charts::Point;
 use super::record::Record;
-use crate::comparison::case_figures::CaseFigures;
+use crate::comparison::case_metrics::CaseMetrics;
 use crate::comparison::series::Kind;
 use crate::render::page::page;
 
@@ -19,7 +19,7 @@ use crate::render::page::page;
 pub const FILE: &str = "trends.html";
 /// Most nights in a chart.
 const NIGHTS_MAX: usize = 30;
-/// Most trend charts of a case. A case with all faults has more than a hundred figures.
+/// Most trend charts of a case. A case with all faults has more than a hundred metrics.
 const CHARTS_MAX: usize = 26;
 /// So many cases are unfolded.
 const OPEN_CASES: usize = 3;
@@ -42,10 +42,10 @@ pub(super) fn link(case: &str) -> String {
 
 /// Renders the page. `nights` are newest first.
 pub(super) fn render<'a>(suite: &str, nights: impl Iterator<Item = Named<'a>>) -> String {
-    let nights = Vec::from_iter(nights.filter(|it| !it.record.figures.is_empty()).take(NIGHTS_MAX));
-    let names = BTreeSet::from_iter(nights.iter().flat_map(|it| it.record.figures.keys()));
+    let nights = Vec::from_iter(nights.filter(|it| !it.record.metrics.is_empty()).take(NIGHTS_MAX));
+    let names = BTreeSet::from_iter(nights.iter().flat_map(|it| it.record.metrics.keys()));
     let mut cases = Vec::from_iter(names.into_iter().filter_map(|name| Case::new(name, &nights)));
-    cases.sort_by_key(|case| (!case.has_regression(), !case.figures.inputs.is_sealed()));
+    cases.sort_by_key(|case| (!case.has_regression(), !case.metrics.inputs.is_simulated()));
     let title = format!("Trends of suite {suite}");
     let body = html! {
         header.hero {
@@ -69,52 +69,52 @@ struct Case<'a> {
     name: &'a str,
     /// Newest first, from the newest night that has the case.
     nights: &'a [Named<'a>],
-    /// The figures of that night.
-    figures: &'a CaseFigures,
+    /// The metrics of that night.
+    metrics: &'a CaseMetrics,
 }
 
 impl<'a> Case<'a> {
     fn new(name: &'a str, nights: &'a [Named<'a>]) -> Option<Case<'a>> {
-        let newest = nights.iter().position(|it| it.record.figures.contains_key(name))?;
+        let newest = nights.iter().position(|it| it.record.metrics.contains_key(name))?;
         Some(Case {
             name,
             nights: &nights[newest..],
-            figures: &nights[newest].record.figures[name],
+            metrics: &nights[newest].record.metrics[name],
         })
     }
 
-    fn is_regression(&self, night: &Named<'_>, figure: &str) -> bool {
-        night.record.changes.regression(self.name, figure).is_some()
+    fn is_regression(&self, night: &Named<'_>, metric: &str) -> bool {
+        night.record.changes.regression(self.name, metric).is_some()
     }
 
     fn has_regression(&self) -> bool {
-        self.figures.series.keys().any(|figure| self.is_regression(&self.nights[0], figure))
+        self.metrics.series.keys().any(|metric| self.is_regression(&self.nights[0], metric))
     }
 
     fn render(&self, is_open: bool) -> Markup {
-        let mut shown = Vec::from_iter(&self.figures.series);
-        let is_fine = |figure: &str| !self.is_regression(&self.nights[0], figure);
-        shown.sort_by_key(|(figure, series)| {
+        let mut shown = Vec::from_iter(&self.metrics.series);
+        let is_fine = |metric: &str| !self.is_regression(&self.nights[0], metric);
+        shown.sort_by_key(|(metric, series)| {
             (
-                is_fine(figure),
-                !figure.starts_with("quiet") && !series.kind.is_of_whole_run(),
+                is_fine(metric),
+                !metric.starts_with("quiet") && !series.kind.is_of_whole_run(),
                 series.kind,
             )
         });
         let left_out = shown.split_off(CHARTS_MAX.min(shown.len())).len();
-        shown.sort_by_key(|(figure, series)| (is_fine(figure), series.kind));
+        shown.sort_by_key(|(metric, series)| (is_fine(metric), series.kind));
         html! {
             details open[is_open] {
                 summary {
-                    (self.name) " " span.muted { (self.figures.inputs.text("world")) }
+                    (self.name) " " span.muted { (self.metrics.inputs.text("world")) }
                     @if self.has_regression() { " " span.invalid.cell-verdict { "✕ regression" } }
                 }
                 div.trend-charts id=(anchor(self.name)) {
                     (self.histogram())
-                    @for (figure, series) in shown {
+                    @for (metric, series) in shown {
                         figure {
-                            figcaption { (figure) ": " b { (series.median_text()) } }
-                            (self.trend(figure, series.kind))
+                            figcaption { (metric) ": " b { (series.median_text()) } }
+                            (self.trend(metric, series.kind))
                         }
                     }
                 }
@@ -125,24 +125,24 @@ impl<'a> Case<'a> {
         }
     }
 
-    fn trend(&self, figure: &str, kind: Kind) -> Markup {
+    fn trend(&self, metric: &str, kind: Kind) -> Markup {
         let points = self.nights.iter().rev().map(|night| Point {
             night: night.name,
-            series: night.record.figures.get(self.name).and_then(|case| case.series.get(figure)),
-            is_regression: self.is_regression(night, figure),
+            series: night.record.metrics.get(self.name).and_then(|case| case.series.get(metric)),
+            is_regression: self.is_regression(night, metric),
         });
-        charts::trend(figure, kind, &Vec::from_iter(points))
+        charts::trend(metric, kind, &Vec::from_iter(points))
     }
 
     /// The newest night against the last night before it without a regression of this case.
     fn histogram(&self) -> Markup {
         let whole_run = Phase::All.to_string();
-        let Some(now) = self.figures.histograms.get(&whole_run) else { return html! {} };
+        let Some(now) = self.metrics.histograms.get(&whole_run) else { return html! {} };
         let is_good = |night: &&Named<'_>| {
             night.record.changes.regressions.iter().all(|it| it.case != self.name)
         };
         let before = self.nights[1..].iter().filter(is_good).find_map(|night| {
-            Some((night.name, night.record.figures.get(self.name)?.histograms.get(&whole_run)?))
+            Some((night.name, night.record.metrics.get(self.name)?.histograms.get(&whole_run)?))
         });
         html! {
             figure {

@@ -9,7 +9,7 @@ use report::checklist::{CRASH, DURABILITY, EXERCISED, NOT_CHECKED};
 use report::exit_code::Exit;
 use report::numbers::RecoveryOutcome;
 use report::recorded_run::{self, RecordedRun};
-use report::results::{DESCRIPTION, Results, RunInfo};
+use report::results::{ADAPTER_FILE, Results, RunInfo};
 use systems::own_load::is_final_check;
 use workloads::checker::{Check, Verdict};
 use workloads::history::EventKind;
@@ -206,17 +206,17 @@ fn conditions(
     faults: &[FaultRecord],
     results: Option<&Results>,
 ) -> RunConditions {
-    let description = &info.options[DESCRIPTION];
+    let adapter_file = &info.options[ADAPTER_FILE];
     let begun = faults.iter().filter(|fault| fault.installed_time.is_some());
     let kinds = BTreeSet::from_iter(begun.map(|fault| fault.kind.clone()));
     // Earlier releases recorded only the settings that were given.
     let settings =
-        description[SETTINGS].as_str().or(info.options[SETTINGS].as_str()).unwrap_or_default();
+        adapter_file[SETTINGS].as_str().or(info.options[SETTINGS].as_str()).unwrap_or_default();
     let settings = settings.split(',').map(str::trim).filter(|setting| !setting.is_empty());
     let options = RunSpec::from_run(run).map(|spec| unusual_options(&spec)).unwrap_or_default();
     let operations = results.iter().flat_map(|results| &results.operations);
     RunConditions {
-        system: description["name"].as_str().unwrap_or(&info.system).to_owned(),
+        system: adapter_file["name"].as_str().unwrap_or(&info.system).to_owned(),
         nodes: info.options["nodes"].as_u64().and_then(|nodes| nodes.try_into().ok()),
         had: FaultsAndSettings {
             faults: kinds.iter().filter_map(|kind| FaultClass::of(kind)).collect(),

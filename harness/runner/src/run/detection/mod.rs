@@ -21,8 +21,8 @@
 pub mod causes;
 pub mod evidence;
 mod first_violation;
-mod released;
 mod stale_reads;
+mod stored;
 mod unwritten;
 mod wrong_data;
 
@@ -187,7 +187,7 @@ fn failure(check: &Check, workload: Option<&str>, anomaly: Option<&str>) -> Fail
 fn of_nodes(folder: &Path, results: &Results) -> Vec<Failure> {
     let facts = &results.facts;
     let mut all =
-        read_file(&folder.join(OF_NODES)).unwrap_or_else(|| released::of_nodes(folder, facts));
+        read_file(&folder.join(OF_NODES)).unwrap_or_else(|| stored::of_nodes(folder, facts));
     // A failure of the harness may be why the cluster is down.
     if results.recovery.outcome != RecoveryOutcome::NotRecovered
         || !facts.harness_failures.is_empty()

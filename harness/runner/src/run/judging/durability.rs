@@ -24,7 +24,7 @@ pub(in crate::run) const WAITED_MIN: u64 = 900_000_000;
 
 /// Whether runs of this workload have the check: it is built in, and its clients can read back what they
 /// wrote.
-pub fn applies_to(workload: &Workload) -> bool {
+pub(crate) fn applies_to(workload: &Workload) -> bool {
     ObjectKind::of(workload).is_some()
 }
 

@@ -24,7 +24,7 @@ pub(in crate::run) fn without_idle_waits<'a>(
     events: &'a [Event],
     options: &ResolvedRun,
 ) -> Cow<'a, [Event]> {
-    if options.description().test_commands(&options.spec.workload).next().is_none() {
+    if options.adapter_file().test_commands(&options.spec.workload).next().is_none() {
         return events.into();
     }
     let idle = pair(events).into_iter().filter(|operation| {

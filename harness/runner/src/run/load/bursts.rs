@@ -1,4 +1,4 @@
-//! `--bursts`: the load follows the faults. Operations cost most of the time of a sealed run, and
+//! `--bursts`: the load follows the faults. Operations cost most of the time of a simulated run, and
 //! matter most while a fault begins and heals. Pure.
 //!
 //! ```text
@@ -13,7 +13,7 @@ use std::time::Duration;
 use nemesis::plan::PlannedFault;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use report::figures::Backlog;
+use report::metrics::Backlog;
 
 /// The part of the rate that remains in a lull.
 const LULL: f64 = 0.15;

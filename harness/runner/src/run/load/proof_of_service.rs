@@ -127,7 +127,7 @@ impl ProofOfService {
     }
 
     /// Notes the completion of an operation.
-    pub fn observe(&mut self, completion: &Event) {
+    pub(crate) fn observe(&mut self, completion: &Event) {
         self.missing.retain(|wanted| !(wanted.is_attempt(completion) && is_ok(completion)));
         for wanted in self.missing.iter_mut().filter(|wanted| wanted.is_attempt(completion)) {
             let error = completion.error.as_deref().filter(|error| !error.is_empty());
@@ -137,7 +137,7 @@ impl ProofOfService {
         }
     }
 
-    pub fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.missing.is_empty()
     }
 
@@ -161,7 +161,7 @@ impl ProofOfService {
     }
 
     /// A failure for each operation that has not succeeded.
-    pub fn gaps(&self) -> Vec<Failure> {
+    pub(crate) fn gaps(&self) -> Vec<Failure> {
         self.missing.iter().map(Wanted::gap).collect()
     }
 }

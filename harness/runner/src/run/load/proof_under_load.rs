@@ -97,7 +97,7 @@ impl ProofUnderLoad {
         self.asked.notify_one();
     }
 
-    pub fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         self.has_ended.load(Ordering::Relaxed)
     }
 
@@ -125,7 +125,7 @@ impl ProofUnderLoad {
     }
 
     /// Waits until a proof is opened, the timetable changes, or the load must end.
-    pub async fn asked(&self) {
+    pub(crate) async fn asked(&self) {
         self.asked.notified().await;
     }
 
@@ -138,7 +138,7 @@ impl ProofUnderLoad {
     }
 
     /// Notes the completion of an operation.
-    pub fn observe(&self, completion: &Event) {
+    pub(crate) fn observe(&self, completion: &Event) {
         if Duration::from_nanos(completion.time) < self.healthy_time {
             self.healthy.lock().push(completion.clone());
         }

@@ -28,14 +28,14 @@ use platform::NodeId;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use record::refusal;
-use report::figures::{Backlog, LoadRecord, Pacing};
+use report::metrics::{Backlog, LoadRecord, Pacing};
 use workloads::generator::{Generator, Invocation};
 use workloads::history::effect::Effects;
 use workloads::history::{Event, EventKind};
 
 pub(crate) use self::episodes::{Demand, Timetable};
 use self::flow::{Flow, Waiting};
-pub use self::pace::Pace;
+pub(crate) use self::pace::Pace;
 use self::slots::{Sent, Slots};
 use self::worker::Worker;
 use super::bursts::Bursts;
@@ -100,7 +100,7 @@ pub enum Decision {
 }
 
 /// The operations of one workload.
-pub struct Source {
+pub(crate) struct Source {
     /// It numbers its workers from 0.
     generator: Box<dyn Generator>,
     workers: Range<usize>,

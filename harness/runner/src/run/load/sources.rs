@@ -25,27 +25,27 @@ pub(in crate::run) fn scheduler(
     timed: &[PlannedFault],
 ) -> Scheduler {
     let spec = &run.spec;
-    let description = run.description();
+    let adapter_file = run.adapter_file();
     let mut sources = Vec::new();
-    let served = description.services(spec.nodes).into_iter().filter(|service| service.is_served);
+    let served = adapter_file.services(spec.nodes).into_iter().filter(|service| service.is_served);
     let served = Vec::from_iter(served.flat_map(|service| service.nodes));
     let readers = Vec::from_iter(served.iter().rev().take(spec.read_only_nodes.into()).copied());
     let only_reads = |node: &NodeId| readers.contains(node);
     for (position, part) in run.parts.iter().enumerate() {
         let workers = part.clients.workers();
-        let effects = description.effects(part.workload.name);
+        let effects = adapter_file.effects(part.workload.name);
         let options = GeneratorOptions {
             concurrency: workers.len(),
             keys: usize::from(spec.keys),
             seed: stream(run.seed, "generator"),
         };
-        let mut generator = description.generator(part.workload, &options);
+        let mut generator = adapter_file.generator(part.workload, &options);
         spec.added_operations().for_each(|name| generator.switch(name, true));
         spec.left_out_operations().for_each(|name| generator.switch(name, false));
-        generator.switch(OPENING_READ, description.external.is_some());
+        generator.switch(OPENING_READ, adapter_file.external.is_some());
         // The client of a protocol serves `watch` and `revisions` with the same operations.
-        let can_scan = description.protocol().is_some()
-            && description.offered_workloads().iter().any(|it| it.name == REVISIONS.name);
+        let can_scan = adapter_file.protocol().is_some()
+            && adapter_file.offered_workloads().iter().any(|it| it.name == REVISIONS.name);
         generator.switch(FINAL_SCANS, can_scan);
         if spec.vary_load {
             let seed = stream(stream(run.seed, "variety"), part.workload.name);
@@ -54,7 +54,7 @@ pub(in crate::run) fn scheduler(
         if needs_fresh_keys(run, part.workload) {
             generator = own_keys::fresh(generator, position);
         } else if (spec.rate_probe || spec.control.is_some())
-            && combined::reason_to_run_alone(&description, part.workload).is_none()
+            && combined::reason_to_run_alone(&adapter_file, part.workload).is_none()
         {
             // State that outlives a probe or a control must not reach the keys of a later run.
             let of_control = spec.control.map_or(0, |_| 100 + (run.seed % 100) as usize);
@@ -102,10 +102,10 @@ pub(in crate::run) fn scheduler(
 
 /// Whether the cluster may still have the keys of earlier runs, and the keys of the workload are known.
 fn needs_fresh_keys(run: &ResolvedRun, workload: &Workload) -> bool {
-    let description = run.description();
-    description.external.is_some()
-        && !description.has_own_load()
-        && !description.has_one_object(workload.name)
+    let adapter_file = run.adapter_file();
+    adapter_file.external.is_some()
+        && !adapter_file.has_own_load()
+        && !adapter_file.has_one_object(workload.name)
         && !combined::is_added(workload)
 }
 

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Reads and writes have separate limits, so writes that hang never hold up a read. The limits hardly depend
-//! on the timeout, so the figures do not either.
+//! on the timeout, so the metrics do not either.
 
 use std::time::Duration;
 
@@ -63,7 +63,7 @@ pub(super) struct Spares {
     pub(super) reads: Allowance,
     pub(super) writes: Allowance,
     pub(super) timeout: Duration,
-    /// In a sealed world a process costs much real time to start, but usually no virtual time.
+    /// In a simulation a process costs much real time to start, but usually no virtual time.
     pub(super) open_on_demand: bool,
 }
 
@@ -75,7 +75,7 @@ impl Spares {
         let has_spares = spec.spares == SpareClients::Auto
             && spec.concurrency == 0
             && (rate > 0.0 && rate <= RATE_MAX)
-            && !run.description().has_own_load()
+            && !run.adapter_file().has_own_load()
             && !run.setup.as_ref().is_some_and(lacks_room_for_spares)
             // Its generator may count on one open operation for each worker.
             && !combined::is_added(part.workload)

@@ -137,7 +137,7 @@ fn draw_share(workload: &Workload, effects: &Effects, kind: Kind, seed: u64) -> 
     }
     let first =
         workload.required.iter().find(|f| effects.only_reads(f, &Value::Null) == kind.only_reads);
-    // The meaning of a description's operations is not known.
+    // The meaning of an adapter file's operations is not known.
     let is_essential = first == Some(&kind.f) || kind.f == "txn" || !workload.is_built_in();
     let shares = if is_essential { ESSENTIAL_SHARES } else { OTHER_SHARES };
     let seed = stream(seed, &format!("{} {}", kind.f, kind.only_reads));

@@ -67,7 +67,7 @@ struct Scan {
 
 /// The check for the rule `name`. Its verdict is unknown if no line matches, because a pattern with a typo
 /// would otherwise pass forever.
-pub fn check(name: &str, rule: &AgreementRule, logs: &[NodeLog]) -> Check {
+pub(crate) fn check(name: &str, rule: &AgreementRule, logs: &[NodeLog]) -> Check {
     let name = format!("{AGREEMENT_PREFIX}{name}");
     match scan(rule, logs, KEYS_MAX) {
         Scan { conflict: Some(conflict), .. } => violation(&name, rule, logs, conflict),

@@ -6,7 +6,7 @@ use std::path::Path;
 use report::log_lines;
 use report::log_text::log_text;
 use report::words::shorten;
-use sealed::RUN;
+use tracer::RUN;
 
 use crate::failure::Failure;
 
@@ -48,7 +48,7 @@ pub fn quotes(finding: &str, line: &str) -> bool {
     let quote = finding.rsplit_once(RAISED_IN).map_or(finding, |(quote, _)| quote);
     let quote = quote.rsplit_once(CONTINUED).map_or(quote, |(first, _)| first);
     let quote = quote.split_once(": ").map_or("", |(_, quote)| quote).trim_end_matches('…');
-    // The findings of a sealed run have all paths below the run's folder.
+    // The findings of a simulated run have all paths below the run's folder.
     let line = plain(line).replace(&format!("{RUN}/"), "");
     // The bar is the frame around a Python exception group.
     !quote.is_empty()

@@ -23,12 +23,12 @@ use parking_lot::{Mutex, MutexGuard};
 use platform::disk::{Disk, Disks, Usage};
 use platform::machine::{own_tmp, short_path};
 use platform::{Endpoint, NodeId, Platform, PlatformError, ProcessState};
-use sealed::requests::{self, Request};
 use systems::service::Service;
 use systems::{
     Admin, AdminError, ClockReading, NodeContext, NodeStatus, Nodes, STATUS_PATIENCE, System,
 };
 use tokio::runtime::Handle;
+use tracer::requests::{self, Request};
 
 pub(crate) use self::agreement_logs::Timeline;
 pub use self::control::ClusterControl;
@@ -246,7 +246,7 @@ impl Cluster {
         Cluster { moves, ..self }
     }
 
-    /// Tells the tracer something, if the nodes run in a sealed world.
+    /// Tells the tracer something, if the nodes run in a simulation.
     pub(in crate::run) fn tell_world(&self, request: &Request) {
         if self.platform.name() == "sealed" {
             // A world that does not answer has ended.

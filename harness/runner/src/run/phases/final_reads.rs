@@ -58,10 +58,10 @@ pub(super) async fn read_first(
     options: &ResolvedRun,
     nodes: usize,
 ) -> Result<(), RunnerError> {
-    let description = options.description();
+    let adapter_file = options.adapter_file();
     let mut planned = dispatcher.final_operations();
     for part in &options.parts {
-        let effects = description.effects(part.workload.name);
+        let effects = adapter_file.effects(part.workload.name);
         for invocations in &mut planned[part.clients.workers()] {
             invocations.retain(|Invocation { f, value, .. }| effects.is_plain_read(f, value));
         }
@@ -83,7 +83,7 @@ async fn run(
     run_once(dispatcher, planned, parts, &mut all).await?;
 
     let missing = |all: &[FinalReads]| all.iter().map(|reads| reads.missing.len()).sum::<usize>();
-    // Times come from the history, because a reading of the clock would move the times of a sealed run.
+    // Times come from the history, because a reading of the clock would move the times of a simulated run.
     let now = |dispatcher: &Dispatcher| {
         Duration::from_nanos(dispatcher.events().last().map_or(0, |event| event.time))
     };
@@ -310,7 +310,7 @@ mod tests {
 
     #[test]
     fn a_final_operation_of_an_own_workload_must_succeed_on_each_key_unless_it_is_optional() {
-        let own = Workload::described("mine", "", &["peek"], &[]);
+        let own = Workload::of_adapter_file("mine", "", &["peek"], &[]);
         let planned = [vec![invocation("peek", 1), invocation("peek", 2), invocation("tidy", 1)]];
         let mut reads = FinalReads::new(&planned, &own);
         reads.observe(&events("peek", 1, EventKind::Fail));

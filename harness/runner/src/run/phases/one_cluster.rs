@@ -61,7 +61,7 @@ struct ReadsWithData {
 }
 
 /// May kill nodes. With `--hold` they are started again.
-pub async fn check(
+pub(crate) async fn check(
     system: &dyn System,
     cluster: &Cluster,
     options: &ResolvedRun,
@@ -114,9 +114,9 @@ fn comparable(result: &Value) -> Value {
 /// None if no built-in workload of the run has such reads. The read of a custom workload may rightly
 /// differ between nodes.
 fn reads_with_data(options: &ResolvedRun, events: &[Event]) -> Option<ReadsWithData> {
-    let description = options.description();
+    let adapter_file = options.adapter_file();
     options.parts.iter().filter(|part| part.workload.is_built_in()).find_map(|part| {
-        let effects = description.effects(part.workload.name);
+        let effects = adapter_file.effects(part.workload.name);
         let events = part.clients.events(events);
         let operations = pair(&events);
         let reads = operations.iter().rev().filter_map(|operation| {
@@ -231,12 +231,12 @@ impl Probe<'_> {
         }
         let silent = words::list(&Vec::from_iter(self.missing().iter().map(NodeId::to_string)));
         let silent = format!("{silent} served no operation");
-        let description = self.options.description();
-        if !description.has_failover() {
+        let adapter_file = self.options.adapter_file();
+        if !adapter_file.has_failover() {
             let check = checklist::unknown(CLUSTER, SUMMARY, silent);
             return Ok(checklist::waived(check, "`failover = false` in the adapter file"));
         }
-        let can_kill = description.external.is_none()
+        let can_kill = adapter_file.external.is_none()
             && self.cluster.service_of(self.leader).exposures.contains(&Exposure::Kill);
         if !can_kill {
             return Err(format!("{silent}; {FAILOVER_HINT}"));

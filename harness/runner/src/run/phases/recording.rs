@@ -12,18 +12,16 @@ use nemesis::record::{FaultRecord, OPTIONAL};
 use nemesis::sequence::{Sequence, awaits_leader};
 use platform::{NodeId, output};
 use report::checklist::{CLIENTS, CLUSTER, ENDS, LEADERS, REPLICAS, TERMS};
-use report::figures::{LoadRecord, Pacing};
 use report::files::WriteError;
+use report::metrics::{LoadRecord, Pacing};
 use report::results::RunFacts;
-use sealed::requests::Request;
 use systems::own_load::is_final_check;
 use systems::setup::processes;
 use systems::{ReadMode, System};
+use tracer::requests::Request;
 use workloads::checker::Check;
 use workloads::history::Event;
 
-use crate::run::load::runner::RunnerError;
-use crate::run::nodes::positions;
 use super::convergence::Replicas;
 use super::{
     client_programs, control, convergence, each_leader, final_reads, recovery, untested_faults,
@@ -34,6 +32,7 @@ use crate::run::World;
 use crate::run::judging::test_commands;
 use crate::run::load::following::Following;
 use crate::run::load::recorder::{HistoryRecorder, Recorder};
+use crate::run::load::runner::RunnerError;
 use crate::run::load::runner::{
     ClientFactory, Dispatched, Dispatcher, DispatcherOptions, FailFast, NemesisThread, Workers,
 };
@@ -41,6 +40,7 @@ use crate::run::load::sources;
 use crate::run::logs::crashes;
 use crate::run::nodes::cluster::ClusterError;
 use crate::run::nodes::cluster::{Cluster, ClusterControl, Timeline};
+use crate::run::nodes::positions;
 use crate::run::nodes::replicas;
 use crate::run::phases::episode_watch::EpisodeWatch;
 use crate::run::prepare::resolved::ResolvedRun;
@@ -89,14 +89,14 @@ pub async fn record(
     let checklist = options.checklist();
     let folder = &run_folder.path();
     // The negative control of a compose application runs each test command once, in place of a load.
-    let is_rehearsal = spec.control.is_some() && options.description().has_own_load();
+    let is_rehearsal = spec.control.is_some() && options.adapter_file().has_own_load();
     let history = HistoryRecorder::create(&run_folder.file("history.jsonl"))?;
     let schedule = Recorder::create(&run_folder.file("schedule.jsonl"))?;
     let plan = timed(&options.plan);
     if !options.is_paced() {
         note_left_out(options, &options.left_out());
     }
-    let description = options.description();
+    let adapter_file = options.adapter_file();
     let nodes_of_workers: Vec<NodeId> = (0..options.concurrency)
         .map(|worker| cluster.served()[worker % cluster.served().len()])
         .collect();
@@ -104,7 +104,7 @@ pub async fn record(
     let first_slots = scheduler.first_slots();
     let workloads = sources::workloads_of_workers(options);
     // The promises of local reads hold for a client that stays with its node.
-    let follows = description.follows_leader() && spec.read_mode == ReadMode::Linearizable;
+    let follows = adapter_file.follows_leader() && spec.read_mode == ReadMode::Linearizable;
     let following = follows.then(|| {
         let has_spares = scheduler.have_spares();
         Arc::new(Following::new(cluster.clone(), system.clone(), workloads.clone(), has_spares))
@@ -168,7 +168,7 @@ pub async fn record(
         began,
     );
     let services =
-        if description.has_services() { description.services(spec.nodes) } else { Vec::new() };
+        if adapter_file.has_services() { adapter_file.services(spec.nodes) } else { Vec::new() };
     let mut nemesis =
         NemesisThread::serving(injector.among(services).in_sequence(sequence.clone()))?;
     let mut episodes = spec.episodes.then(|| EpisodeWatch::new(options, sequence.clone(), began));
@@ -181,7 +181,7 @@ pub async fn record(
         spec.role_interval,
     )?;
     let logs = LogWatch::start(cluster.clone(), &run_folder.path(), began, options.first_fault())?;
-    let resources = (!spec.is_sealed())
+    let resources = (!spec.is_simulated())
         .then(|| ResourceWatch::start(cluster.clone(), &run_folder.path(), began))
         .transpose()?;
     let compared = spec
@@ -210,7 +210,7 @@ pub async fn record(
     dispatcher.follow(following);
     dispatcher.report_delays_to(sequence.clone());
     dispatcher.stop_at(spec.stop_at);
-    if description.has_own_load() {
+    if adapter_file.has_own_load() {
         dispatcher.leave_operations_open();
     }
     dispatcher.read_first_after_outages(cluster.clone());
@@ -278,7 +278,7 @@ pub async fn record(
         .as_mut()
         .map_or(Some(Duration::ZERO), |episodes| episodes.hand_over(&mut facts, &mut recovery));
     let recover = async {
-        if description.has_own_load() {
+        if adapter_file.has_own_load() {
             let measured = async {
                 if let Some(waited) = waited {
                     recovery::measure_services(
@@ -349,12 +349,13 @@ pub async fn record(
     if facts.harness_failures.is_empty() && !is_cut_short {
         let read = match facts.recovery {
             // Test commands are not repeated, and may wait for minutes.
-            recovery if description.has_own_load() => match recovery.filter(|_| !facts.interrupted)
-            {
-                // A final check may be waiting for the recovery, so a stop lets it finish.
-                Some(_) => dispatcher.run_final().await.map(|()| Vec::new()),
-                None => Ok(Vec::new()),
-            },
+            recovery if adapter_file.has_own_load() => {
+                match recovery.filter(|_| !facts.interrupted) {
+                    // A final check may be waiting for the recovery, so a stop lets it finish.
+                    Some(_) => dispatcher.run_final().await.map(|()| Vec::new()),
+                    None => Ok(Vec::new()),
+                }
+            }
             Some(_) => {
                 // Ctrl-C ends the client programs too.
                 let limit = Some(options.recovery_limit()).filter(|_| !facts.interrupted);
@@ -417,18 +418,18 @@ pub async fn record(
         Ok(roles) => facts.roles = roles,
         Err(error) => facts.harness_failures.push(format!("cannot record roles: {error}")),
     }
-    if checklist.has(TERMS) || spec.control.is_some() && description.has_true_terms() == Some(true)
+    if checklist.has(TERMS) || spec.control.is_some() && adapter_file.has_true_terms() == Some(true)
     {
-        node_checks.push(super::terms::check(&facts.roles, description.has_true_terms()));
+        node_checks.push(super::terms::check(&facts.roles, adapter_file.has_true_terms()));
     }
     match logs.stop().await {
-        Ok(_) if description.log_rules().never_has_errors() => {}
+        Ok(_) if adapter_file.log_rules().never_has_errors() => {}
         Ok(quiet) => cluster.allow_errors_outside(&quiet),
         Err(error) => {
             facts.harness_failures.push(format!("cannot record the times of logs: {error}"))
         }
     }
-    if description.external.is_none() && !spec.rate_probe {
+    if adapter_file.external.is_none() && !spec.rate_probe {
         let timeline = Timeline { folder: &run_folder.path(), began, faults: &dispatched.faults };
         node_checks.extend(cluster.check_agreement(&timeline));
     }
@@ -460,13 +461,13 @@ pub async fn record(
     if checklist.has(CLIENTS) && !facts.interrupted {
         node_checks.push(client_programs::check(&events, &dispatched.faults, facts.end));
     }
-    if description.has_own_load() {
+    if adapter_file.has_own_load() {
         node_checks.insert(
             0,
             test_commands::check(
                 &events,
                 &dispatched.faults,
-                description.test_commands(&spec.workload).any(is_final_check),
+                adapter_file.test_commands(&spec.workload).any(is_final_check),
             ),
         );
     }
@@ -491,7 +492,7 @@ pub async fn record(
         node_checks.push(check.await);
     }
     if checklist.has(ENDS) {
-        node_checks.push(cluster.check_ends(&description).await);
+        node_checks.push(cluster.check_ends(&adapter_file).await);
     }
     let mut node_failures = recovery.failures;
     node_failures.extend(facts.node_findings.iter().cloned().map(crashes::reported));
@@ -528,7 +529,7 @@ fn load_record(
 ) -> LoadRecord {
     let nanoseconds = |time: Duration| time.as_nanos() as u64;
     let mut load = dispatcher.load_record();
-    if options.description().has_own_load() {
+    if options.adapter_file().has_own_load() {
         load.pacing = Pacing::Commands;
         // Test commands have no schedule that they could miss.
         load.dropped.clear();
@@ -539,11 +540,11 @@ fn load_record(
         .collect();
     let interventions = cluster.interventions.lock();
     load.interventions = interventions.iter().map(|time| nanoseconds(*time - began)).collect();
-    load.needs_operator = options.description().has_after_heal();
+    load.needs_operator = options.adapter_file().has_after_heal();
     load
 }
 
-/// The faults that the scheduler begins. The tracer of a sealed world begins the others.
+/// The faults that the scheduler begins. The tracer of a simulation begins the others.
 fn timed(plan: &[PlannedFault]) -> Vec<PlannedFault> {
     plan.iter().filter(|planned| strike(planned).is_none()).cloned().collect()
 }

@@ -1,4 +1,4 @@
-//! Waits for the recovery at the end of a run or of an episode; `report::figures` works out its time
+//! Waits for the recovery at the end of a run or of an episode; `report::metrics` works out its time
 //! from the heal. Within one time limit:
 //!
 //! 1. every node answers the probe of its system;
@@ -7,7 +7,7 @@
 //! 3. every replica reaches the position of the most advanced one, where the system tells it;
 //! 4. at the end of the run, every service that was started again stays up.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
@@ -15,8 +15,8 @@ use nemesis::plan::LEAD_IN;
 use nemesis::record::FaultRecord;
 use platform::NodeId;
 use report::results::RunFacts;
+use systems::System;
 use systems::setup::processes::is_refusal_of_sessions;
-use systems::{STATUS_PATIENCE, System};
 use tokio::time::timeout;
 use workloads::history::Event;
 
@@ -188,7 +188,7 @@ pub(super) async fn allow_more_time(
         if recovery.time.is_none() {
             longer.spec.recovery_limit = limit;
             let mut again = Recovery::new(&longer);
-            if options.description().has_own_load() {
+            if options.adapter_file().has_own_load() {
                 measure_services(system, cluster, &longer, waited, &mut again).await;
             } else {
                 measure(system, cluster, dispatcher, &longer, waited, Some(faults), &mut again)
@@ -274,14 +274,14 @@ async fn conclude(
     recovery.time = recovery.failures.is_empty().then_some(time);
 }
 
-/// Repeats the description's command for an operator until it succeeds. Returns its error otherwise.
+/// Repeats the adapter file's command for an operator until it succeeds. Returns its error otherwise.
 async fn after_heal(
     system: &dyn System,
     cluster: &Cluster,
     options: &ResolvedRun,
     limit: Duration,
 ) -> Option<Failure> {
-    if !options.description().has_after_heal() {
+    if !options.adapter_file().has_after_heal() {
         return None;
     }
     let began = Instant::now();

@@ -1,4 +1,4 @@
-//! The check `terms`: a term has at most one leader (Election Safety, figure 3 of the Raft paper). Pure.
+//! The check `terms`: a term has at most one leader (Election Safety, metric 3 of the Raft paper). Pure.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -99,7 +99,7 @@ fn reason(node: NodeId, usage: Usage, cluster: &Cluster, options: &ResolvedRun) 
     let tmp = own_tmp(&cluster.log(node));
     let remedy = match layers(node).as_slice() {
         [] => "if the node stores data, it must keep it under `{{ data }}`".to_owned(),
-        _ if options.description().has_services() => {
+        _ if options.adapter_file().has_services() => {
             "the workload must make the node store something".to_owned()
         }
         layers => remedy_for_image(&images::written_folders(layers, &tmp)),

@@ -1,12 +1,11 @@
 //! Fixes the list of a run's checks, from its options alone. Pure, apart from one environment variable.
 
-use nemesis::fault::fault_kind;
 use report::checklist::{
     AGREEMENT, ASSERTIONS, BASELINE, CLIENTS, CLUSTER, COMMANDS, COMPLETE, CONTROL, CRASH,
     Checklist, DURABILITY, ENDS, EVENTS, EXERCISED, EXERCISED_UNDER_FAULT, FAULTS, FINAL_READS,
-    LEADERS, LIMIT, LIMITS, OF_RUN, PROGRESS, REPLICAS, TERMS, UPGRADE,
+    LEADERS, LIMIT, LIMITS, PROGRESS, REPLICAS, TERMS, UPGRADE,
 };
-use report::figures::Limit;
+use report::metrics::Limit;
 
 use super::resolved::ResolvedRun;
 use crate::run::spec::FinalReads;
@@ -29,7 +28,7 @@ impl ResolvedRun {
         if is_left(CONTROL) && self.needs_control() {
             list.waivers.insert(CONTROL.to_owned(), by_command.to_owned());
         }
-        for text in self.description().limits() {
+        for text in self.adapter_file().limits() {
             let is_own = self.spec.limits.iter().any(|limit| limit.to_string() == *text);
             let kinds = Vec::from_iter(self.plan.iter().map(|planned| planned.kind.name));
             let why = match text.parse::<Limit>() {
@@ -54,7 +53,7 @@ impl ResolvedRun {
     }
 
     fn required_checks(&self) -> Vec<String> {
-        let (spec, system) = (&self.spec, self.description());
+        let (spec, system) = (&self.spec, self.adapter_file());
         let runs_nodes = system.external.is_none();
         if spec.control.is_some() {
             return [CONTROL, COMPLETE, CRASH].map(str::to_owned).into();
@@ -78,9 +77,9 @@ impl ResolvedRun {
             (FAULTS, true),
             (EXERCISED_UNDER_FAULT, has_faults),
             (BASELINE, has_faults && !own_load),
-            (EVENTS, spec.near.is_some() && spec.is_sealed()),
+            (EVENTS, spec.near.is_some() && spec.is_simulated()),
             (CRASH, runs_nodes),
-            (PROGRESS, spec.is_sealed()),
+            (PROGRESS, spec.is_simulated()),
             (ENDS, system.has_services()),
             (TERMS, !own_load && system.has_true_terms() != Some(false)),
             (REPLICAS, spec.nodes > 1 && system.tells_states()),

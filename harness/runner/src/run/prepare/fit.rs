@@ -49,36 +49,40 @@ const OPERATOR_FAULTS: [OperatorFault; 4] = [
 ];
 
 /// The reason why the system cannot have this fault, or none if it can.
-pub fn missing_fault(description: &Adapter, kind: &FaultKind) -> Option<&'static str> {
-    if description.external.is_some() && !kind.is_outside_nodes() {
+pub fn missing_fault(adapter_file: &Adapter, kind: &FaultKind) -> Option<&'static str> {
+    if adapter_file.external.is_some() && !kind.is_outside_nodes() {
         return Some("it needs nodes that the harness runs");
     }
-    if kind.needs_adapter() && description.own_faults().is_empty() {
+    if kind.needs_adapter() && adapter_file.own_faults().is_empty() {
         return Some("it needs a [[fault]]");
     }
-    if description.has_own_load() && kind.requirements.contains(&Requirement::Clients) {
+    if adapter_file.has_own_load() && kind.requirements.contains(&Requirement::Clients) {
         return Some("it needs a client");
     }
-    if description.has_services() && !nemesis::aim::can_have(kind, &description.services(0)) {
+    if adapter_file.has_services() && !nemesis::aim::can_have(kind, &adapter_file.services(0)) {
         return Some("too many nodes are exempt from this fault by `spare` in the adapter file");
     }
     let fault = OPERATOR_FAULTS.iter().find(|fault| fault.kind == kind)?;
-    (!description.has_operator(fault.operator)).then_some(fault.reason)
+    (!adapter_file.has_operator(fault.operator)).then_some(fault.reason)
 }
 
-/// Whether a fault would show only that the nodes keep no data, as the description has declared.
-pub fn needs_kept_data(description: &Adapter, kind: &FaultKind) -> bool {
+/// Whether a fault would show only that the nodes keep no data, as the adapter file has declared.
+pub fn needs_kept_data(adapter_file: &Adapter, kind: &FaultKind) -> bool {
     // A custom workload can override the value of `[node]`, which the empty name asks for.
-    let mut workloads = description.offered_workloads().into_iter().map(|it| it.name).chain([""]);
-    kind.forgets && !workloads.any(|name| description.keeps_data(name))
+    let mut workloads = adapter_file.offered_workloads().into_iter().map(|it| it.name).chain([""]);
+    kind.forgets && !workloads.any(|name| adapter_file.keeps_data(name))
 }
 
 /// The faults that `all` in this list does not stand for, because the nodes keep no data. A fault
 /// that the list also names is not among them.
-pub fn omitted_faults(description: &Adapter, list: &str) -> Vec<&'static FaultKind> {
+pub fn omitted_faults(adapter_file: &Adapter, list: &str) -> Vec<&'static FaultKind> {
     let names = Vec::from_iter(split_faults(list).into_iter().map(|(name, _)| name));
     let is_implied = |kind: &FaultKind| names.contains(&"all") && !names.contains(&kind.name);
-    FAULTS.iter().copied().filter(|it| is_implied(it) && needs_kept_data(description, it)).collect()
+    FAULTS
+        .iter()
+        .copied()
+        .filter(|it| is_implied(it) && needs_kept_data(adapter_file, it))
+        .collect()
 }
 
 /// Tells the user why these [`omitted_faults`] are left out.
@@ -101,9 +105,9 @@ pub fn refusal(spec: &RunSpec) -> Option<String> {
 /// Refuses faults that the system cannot have. `--faults all` skips such faults, and so do the steps
 /// that such a run has recorded, which have seeds.
 pub(super) fn check_faults(run: &ResolvedRun) -> Result<(), BadUsage> {
-    let description = run.description();
+    let adapter_file = run.adapter_file();
     for kind in &run.faults {
-        let Some(reason) = missing_fault(&description, kind) else { continue };
+        let Some(reason) = missing_fault(&adapter_file, kind) else { continue };
         let scenario = run.spec.scenario.as_deref().and_then(|path| Scenario::read(path).ok());
         let is_drawn = run.all_faults && scenario.is_none();
         let steps = scenario.iter().flat_map(|scenario| &scenario.steps).chain(&run.spec.steps);
@@ -121,12 +125,12 @@ pub(super) fn check_faults(run: &ResolvedRun) -> Result<(), BadUsage> {
 
 /// The workload without the operations of `--without-operations`. It must keep a read and a write.
 pub fn without_operations(
-    description: &Adapter,
+    adapter_file: &Adapter,
     workload: &'static Workload,
     names: Option<&str>,
 ) -> Result<&'static Workload, BadUsage> {
     let rest = check::promise::without_operations(workload, names);
-    let effects = description.effects(workload.name);
+    let effects = adapter_file.effects(workload.name);
     let sides = |workload: &Workload| {
         BTreeSet::from_iter(workload.required.iter().map(|f| effects.only_reads(f, &Value::Null)))
     };
@@ -140,20 +144,20 @@ pub fn without_operations(
     )))
 }
 
-/// Refuses steps with a `[[fault]]` that the description does not have in this world.
+/// Refuses steps with a `[[fault]]` that the adapter file does not have in this world.
 pub(super) fn check_commands(run: &ResolvedRun) -> Result<(), String> {
-    let description = run.description();
-    let faults = description.own_faults();
+    let adapter_file = run.adapter_file();
+    let faults = adapter_file.own_faults();
     run.plan.iter().filter(|planned| planned.kind.needs_adapter()).try_for_each(|planned| {
-        nemesis::faults::check_command(faults, &planned.fault.variant(), run.spec.is_sealed())
+        nemesis::faults::check_command(faults, &planned.fault.variant(), run.spec.is_simulated())
     })
 }
 
 /// Refuses ways to expose hidden damage that the system or the workload does not have.
 pub(super) fn check_exposures(run: &ResolvedRun) -> Result<(), String> {
-    let description = run.description();
+    let adapter_file = run.adapter_file();
     if run.spec.final_reads == FinalReads::EachLeader
-        && !description.has_operator(Operator::Transfer)
+        && !adapter_file.has_operator(Operator::Transfer)
     {
         return Err(
             "--final-reads each-leader needs operators.transfer in the adapter file".to_owned()
@@ -164,13 +168,13 @@ pub(super) fn check_exposures(run: &ResolvedRun) -> Result<(), String> {
     }
     match run.spec.read_only_nodes {
         0 => Ok(()),
-        count if usize::from(count) >= description.served_nodes(run.spec.nodes) => {
+        count if usize::from(count) >= adapter_file.served_nodes(run.spec.nodes) => {
             Err("--read-only-nodes leaves no node for writes".to_owned())
         }
         _ => run
             .parts
             .iter()
-            .find_map(|part| read_only::refusal(&description, part.workload))
+            .find_map(|part| read_only::refusal(&adapter_file, part.workload))
             .map_or(Ok(()), |reason| Err(format!("--read-only-nodes: {reason}"))),
     }
 }

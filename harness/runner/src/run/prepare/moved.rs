@@ -49,7 +49,7 @@ fn find(missing: &Path, origin: &Path) -> Option<PathBuf> {
         .find_map(|ending| folders().map(|folder| folder.join(&ending)).find(|path| path.is_file()))
 }
 
-/// The description in the user's checkout, if a finding names the same system in another checkout.
+/// The adapter file in the user's checkout, if a finding names the same system in another checkout.
 pub fn in_this_checkout(recorded: &Path) -> Option<PathBuf> {
     let real = recorded.canonicalize().ok().filter(|_| recorded.is_absolute())?;
     let here = std::env::current_dir().ok()?;
@@ -62,7 +62,7 @@ pub fn in_this_checkout(recorded: &Path) -> Option<PathBuf> {
 }
 
 /// Lets a command line that runs the scenario of a finding test the user's checkout, as `confirm` does.
-pub fn with_own_description(mut given: Vec<OsString>) -> Vec<OsString> {
+pub fn with_own_adapter_file(mut given: Vec<OsString>) -> Vec<OsString> {
     let names_system = |word: &OsString| {
         matches!(word.to_string_lossy().split('=').next(), Some("--adapter" | "--system"))
     };
@@ -71,9 +71,9 @@ pub fn with_own_description(mut given: Vec<OsString>) -> Vec<OsString> {
         let scenario = Scenario::read(&path).ok().filter(|scenario| scenario.finding.is_some())?;
         in_this_checkout(scenario.options.get("adapter")?.as_ref())
     };
-    if let Some(description) = own() {
-        output::note(&format!("testing {}", description.display()));
-        given.extend(["--adapter".into(), description.into()]);
+    if let Some(adapter_file) = own() {
+        output::note(&format!("testing {}", adapter_file.display()));
+        given.extend(["--adapter".into(), adapter_file.into()]);
     }
     given
 }
@@ -91,7 +91,7 @@ struct Move<'a> {
 }
 
 impl Move<'_> {
-    /// By two paths of its description. None if it has stayed in its folder.
+    /// By two paths of its adapter file. None if it has stayed in its folder.
     fn between<'a>(before: &'a Path, now: &Path) -> Option<Move<'a>> {
         let mut folders = before.ancestors().zip(now.ancestors()).skip(1);
         let (from, to) = folders.find(|(from, to)| from.file_name() != to.file_name())?;
@@ -117,8 +117,8 @@ mod tests {
         for folder in ["tests", "env/bin", "results"] {
             std::fs::create_dir_all(root.join(folder)).unwrap();
         }
-        for decoy_or_description in ["my-db.toml", "tests/my-db.toml"] {
-            std::fs::write(root.join(decoy_or_description), "").unwrap();
+        for decoy_or_adapter_file in ["my-db.toml", "tests/my-db.toml"] {
+            std::fs::write(root.join(decoy_or_adapter_file), "").unwrap();
         }
         let scenario = root.join("results/scenario.toml");
         let options =

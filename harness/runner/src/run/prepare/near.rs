@@ -6,8 +6,8 @@ use std::time::Duration;
 use record::FaultRecord;
 use report::checklist::{self, EVENTS};
 use report::words;
-use sealed::events::Kind;
-use sealed::triggers::Trigger;
+use tracer::events::Kind;
+use tracer::triggers::Trigger;
 use workloads::checker::{Check, Verdict};
 
 use crate::run::prepare::resolved::ResolvedRun;

@@ -1,4 +1,4 @@
-//! Combinations of options that do not work in a sealed world.
+//! Combinations of options that do not work in a simulation.
 
 use std::path::Path;
 
@@ -9,10 +9,10 @@ use crate::run::World;
 use crate::run::spec::RunSpec;
 use crate::usage::BadUsage;
 
-/// Refuses what a sealed world does not have, with the reason.
-pub fn check(spec: &RunSpec, description: &Adapter) -> Result<(), BadUsage> {
+/// Refuses what a simulation does not have, with the reason.
+pub fn check(spec: &RunSpec, adapter_file: &Adapter) -> Result<(), BadUsage> {
     let refuse = |text: String| Err(BadUsage(format!("--world simulated {text}")));
-    check_description(description)?;
+    check_adapter_file(adapter_file)?;
     if spec.hold {
         return refuse(
             "does not support --hold, because simulated nodes cannot be reached from outside\n\
@@ -26,11 +26,11 @@ pub fn check(spec: &RunSpec, description: &Adapter) -> Result<(), BadUsage> {
 /// Refuses files that a run needs in a folder which the world has for itself.
 pub(in crate::run) fn check_visible<'a>(
     paths: impl Iterator<Item = &'a Path>,
-    places: &sealed::FixedPlaces,
+    places: &tracer::FixedPlaces,
 ) -> Result<(), BadUsage> {
     let mut hidden = paths.filter(|path| {
         path.canonicalize()
-            .is_ok_and(|real| !sealed::is_of_host(&real) && places.inside(&real) == real)
+            .is_ok_and(|real| !tracer::is_of_host(&real) && places.inside(&real) == real)
     });
     let Some(path) = hidden.next() else { return Ok(()) };
     Err(BadUsage(format!(
@@ -40,9 +40,9 @@ pub(in crate::run) fn check_visible<'a>(
     )))
 }
 
-fn check_description(description: &Adapter) -> Result<(), BadUsage> {
-    let Some(why) = description.sealed_refusal() else { return Ok(()) };
-    let system = description.name();
+fn check_adapter_file(adapter_file: &Adapter) -> Result<(), BadUsage> {
+    let Some(why) = adapter_file.simulated_refusal() else { return Ok(()) };
+    let system = adapter_file.name();
     Err(BadUsage(format!(
         "--world simulated does not run the system {system}: {why}\nhint: use --world real"
     )))

@@ -126,48 +126,48 @@ impl ResolvedRun {
             systems::use_programs(folder);
         }
         let subject = Subject::resolve(&spec.system, spec.adapter.as_deref(), &spec.out)?;
-        let description = subject.description.as_ref();
+        let adapter_file = subject.adapter_file.as_ref();
         subject.entry.name.clone_into(&mut spec.system);
         // The scenario of the run must work from any folder. The bundled example has only a name.
         if spec.adapter.as_deref().is_some_and(Path::exists) {
             spec.adapter.clone_from(&subject.adapter);
         }
-        if description.has_own_load() && spec.workload == RunSpec::default().workload {
-            spec.workload = description.offered_workloads()[0].name.to_owned();
+        if adapter_file.has_own_load() && spec.workload == RunSpec::default().workload {
+            spec.workload = adapter_file.offered_workloads()[0].name.to_owned();
         }
         let workloads = workloads(&spec, &subject)?;
         let mut faults = parse_faults(&spec.faults).map_err(|error| BadUsage(error.to_string()))?;
         let all_faults = is_all(&faults);
-        let omitted = super::fit::omitted_faults(description, &spec.faults);
+        let omitted = super::fit::omitted_faults(adapter_file, &spec.faults);
         faults.retain(|kind| !omitted.contains(kind));
-        let promises = workloads.iter().map(|workload| promise(&spec, workload, description));
+        let promises = workloads.iter().map(|workload| promise(&spec, workload, adapter_file));
         let promises = promises.collect::<Result<Vec<_>, _>>()?;
         if let [only] = promises[..] {
             spec.property = only.property.map(str::to_owned);
         }
-        spec.nodes = description.fixed_nodes().unwrap_or(spec.nodes);
-        if description.has_own_load() {
-            fit_to_own_load(&mut spec, description)?;
+        spec.nodes = adapter_file.fixed_nodes().unwrap_or(spec.nodes);
+        if adapter_file.has_own_load() {
+            fit_to_own_load(&mut spec, adapter_file)?;
             // Test commands do not show when the system has reacted.
             if spec.interval.is_zero() {
                 spec.interval = default_interval(&spec);
             }
         }
-        check_faults(&faults, &spec, description)?;
+        check_faults(&faults, &spec, adapter_file)?;
         if spec.world == World::Sealed {
-            crate::run::prepare::refusals::check(&spec, description)?;
+            crate::run::prepare::refusals::check(&spec, adapter_file)?;
         }
-        let settings = settings(&spec, description)?;
-        check_nodes(description, &settings, &spec)?;
-        if !super::store_program::is_run_by(description) {
+        let settings = settings(&spec, adapter_file)?;
+        check_nodes(adapter_file, &settings, &spec)?;
+        if !super::store_program::is_run_by(adapter_file) {
             spec.programs = programs(spec.programs.take(), subject.name())?;
         }
-        super::upgrade::resolve(&mut spec, description)?;
+        super::upgrade::resolve(&mut spec, adapter_file)?;
         check_bug(spec.bug.as_deref())?;
         let parts = parts(&spec, &workloads, &promises)?;
         let concurrency = parts.iter().map(|part| part.clients.workers().len()).sum();
         let seed = spec.seed.unwrap_or_else(random_seed);
-        let setup = setup(&spec, description, seed, &parts, concurrency)?;
+        let setup = setup(&spec, adapter_file, seed, &parts, concurrency)?;
         spec.paced |= scenario.is_none() && !faults.is_empty() && allows_pace(&spec);
         let plan = match scenario {
             Some(scenario) => written_plan(&scenario.steps, &spec, seed)?,
@@ -182,7 +182,7 @@ impl ResolvedRun {
             system: subject.entry,
             settings,
             setup,
-            adapter: subject.adapter.map(|_| subject.description),
+            adapter: subject.adapter.map(|_| subject.adapter_file),
             concurrency,
             seed,
             earlier_checks: Vec::new(),
@@ -198,7 +198,7 @@ impl ResolvedRun {
             .chain(added.iter().map(|step| step.fault.as_str()));
         self.faults = parse_faults(&names.collect::<Vec<_>>().join(","))
             .map_err(|error| BadUsage(error.to_string()))?;
-        check_faults(&self.faults, &self.spec, &self.description())?;
+        check_faults(&self.faults, &self.spec, &self.adapter_file())?;
         if self.spec.scenario.is_none() {
             check_first_step(&added)?;
         }
@@ -208,14 +208,14 @@ impl ResolvedRun {
         Ok(())
     }
 
-    /// Whether the nodes get disks that can fail. In a sealed world `--disk-model` is enough, so that
+    /// Whether the nodes get disks that can fail. In a simulation `--disk-model` is enough, so that
     /// a power loss can be added to the run later.
     pub fn has_disks(&self) -> bool {
-        self.needs(Requirement::Disk) || self.spec.disk_model.is_some() && self.spec.is_sealed()
+        self.needs(Requirement::Disk) || self.spec.disk_model.is_some() && self.spec.is_simulated()
     }
 
     /// The position in the plan of a last restart of all nodes. That of `--ending` is an ordinary step
-    /// in scenarios and inside a sealed world.
+    /// in scenarios and inside a simulation.
     pub fn ending(&self) -> Option<usize> {
         let earliest = self.spec.time_limit.saturating_sub(ENDING_LEAD);
         self.plan.iter().rposition(|planned| {
@@ -228,19 +228,19 @@ impl ResolvedRun {
     /// Whether the system's reactions postpone the steps. Episodes and an ending need their planned times.
     pub(crate) fn is_paced(&self) -> bool {
         let has_own_times = self.spec.episodes || self.ending().is_some();
-        self.spec.paced && !has_own_times && !self.description().has_own_load()
+        self.spec.paced && !has_own_times && !self.adapter_file().has_own_load()
     }
 
-    /// The description of the system, whether it is built in or a file.
-    pub fn description(&self) -> Arc<Adapter> {
-        self.adapter.clone().or_else(|| systems::description(self.system.name)).unwrap_or_default()
+    /// The adapter file of the system, whether it is built in or a file.
+    pub fn adapter_file(&self) -> Arc<Adapter> {
+        self.adapter.clone().or_else(|| systems::adapter_file(self.system.name)).unwrap_or_default()
     }
 
     /// The effects of the operations of each workload, with those of its required functions spelt out.
     pub fn effects(&self) -> RunEffects {
-        let description = self.description();
+        let adapter_file = self.adapter_file();
         let of_part = |Part { workload, .. }: &Part| {
-            let mut effects = description.effects(workload.name).clone();
+            let mut effects = adapter_file.effects(workload.name).clone();
             // The steps of a transaction decide its effect.
             for f in workload.required.iter().filter(|f| **f != "txn") {
                 effects.of_function(f).and_then(|effect| effects.declare(f, effect));
@@ -275,9 +275,9 @@ impl ResolvedRun {
         self.spec.recovery_limit + self.refusal_time()
     }
 
-    /// The fixed wait before the final reads, if the run or its description has one.
+    /// The fixed wait before the final reads, if the run or its adapter file has one.
     pub fn settle(&self) -> Option<Duration> {
-        self.spec.settle.or(self.description().settle())
+        self.spec.settle.or(self.adapter_file().settle())
     }
 
     /// The workloads that are judged only by `set-full`, which allows an element to appear late.
@@ -309,7 +309,7 @@ impl ResolvedRun {
 
     /// Time limits of operations. The wall-clock limit is longer if clients may be paused.
     pub fn limits(&self) -> Limits {
-        let running = match self.description().has_own_load() {
+        let running = match self.adapter_file().has_own_load() {
             // Its client ends a command.
             true => self.longest_load() + self.time_of_services(),
             false => self.spec.operation_timeout,
@@ -396,14 +396,14 @@ fn programs(given: Option<PathBuf>, system: &str) -> Result<Option<PathBuf>, Bad
 }
 
 /// The settings of the system, or those of the clients of a cluster that runs already.
-fn settings(spec: &RunSpec, description: &Adapter) -> Result<Settings, BadUsage> {
+fn settings(spec: &RunSpec, adapter_file: &Adapter) -> Result<Settings, BadUsage> {
     let text = spec.settings.as_deref().unwrap_or_default();
-    let of_clients = description.client_settings();
-    let is_external = description.external.is_some();
+    let of_clients = adapter_file.client_settings();
+    let is_external = adapter_file.external.is_some();
     // A running cluster has the settings of its protocol's nodes too, but they cannot be chosen.
-    let model = description.protocol().and_then(systems::description).filter(|_| is_external);
+    let model = adapter_file.protocol().and_then(systems::adapter_file).filter(|_| is_external);
     let of_nodes = model.as_ref().map_or(&[][..], |model| model.settings());
-    let of_nodes = of_nodes.iter().chain(description.settings()).map(|setting| setting.name);
+    let of_nodes = of_nodes.iter().chain(adapter_file.settings()).map(|setting| setting.name);
     let refused: Vec<&str> =
         of_nodes.filter(|name| is_external && !of_clients.contains(name)).collect();
     let mut names = text.split(',').filter_map(|part| part.trim().split_once('='));
@@ -414,7 +414,7 @@ fn settings(spec: &RunSpec, description: &Adapter) -> Result<Settings, BadUsage>
              hint: settings for a running cluster: {known}"
         )));
     }
-    Settings::parse(text, description.settings())
+    Settings::parse(text, adapter_file.settings())
         .map_err(|error| BadUsage(format!("--settings: {error}")))
 }
 
@@ -423,13 +423,13 @@ fn workloads(spec: &RunSpec, subject: &Subject) -> Result<Vec<&'static Workload>
     let mut workloads = Vec::new();
     for name in combined::parts(&spec.workload) {
         let workload = subject.workload(name)?;
-        if !subject.description.has_own_load() {
+        if !subject.adapter_file.has_own_load() {
             promise::check_models(workload).map_err(BadUsage)?;
         }
         let left_out = spec.without_operations.as_deref();
-        workloads.push(super::fit::without_operations(&subject.description, workload, left_out)?);
+        workloads.push(super::fit::without_operations(&subject.adapter_file, workload, left_out)?);
     }
-    match combined::refusal(&subject.description, &workloads) {
+    match combined::refusal(&subject.adapter_file, &workloads) {
         Some(reason) => Err(BadUsage(format!("{reason}\nhint: run each workload separately"))),
         None => Ok(workloads),
     }
@@ -455,10 +455,10 @@ fn parts(
 fn promise(
     spec: &RunSpec,
     workload: &Workload,
-    description: &Adapter,
+    adapter_file: &Adapter,
 ) -> Result<Promise, BadUsage> {
     let is_linearizable = spec.read_mode == ReadMode::Linearizable && spec.judge_as.is_none();
-    let promised = description.promise(workload.name).filter(|_| is_linearizable);
+    let promised = adapter_file.promise(workload.name).filter(|_| is_linearizable);
     let property = spec.property.as_deref().or(promised).map(|name| {
         promise::offered(workload)
             .find(|offered| *offered == name)
@@ -472,10 +472,10 @@ fn promise(
 fn check_faults(
     faults: &[&'static FaultKind],
     spec: &RunSpec,
-    description: &Adapter,
+    adapter_file: &Adapter,
 ) -> Result<(), BadUsage> {
-    let is_external = description.external.is_some();
-    let has_commands = !description.own_faults().is_empty();
+    let is_external = adapter_file.external.is_some();
+    let has_commands = !adapter_file.own_faults().is_empty();
     if is_external && let Some(kind) = faults.iter().find(|kind| !kind.is_outside_nodes()) {
         return Err(BadUsage(format!(
             "the fault {} needs nodes that the harness runs\n\
@@ -571,7 +571,7 @@ fn concurrency(spec: &RunSpec, workload: &Workload) -> Result<usize, BadUsage> {
 
 fn setup(
     spec: &RunSpec,
-    description: &Adapter,
+    adapter_file: &Adapter,
     seed: u64,
     parts: &[Part],
     clients: usize,
@@ -580,12 +580,12 @@ fn setup(
     if *spec == SetupSpec::plain() {
         return Ok(None);
     }
-    let table = description.parameters();
-    if table.is_empty() || !description.uses_option("setup") {
+    let table = adapter_file.parameters();
+    if table.is_empty() || !adapter_file.uses_option("setup") {
         return Err(BadUsage(format!(
             "--setup {spec}: the system {} has no setup parameters\n\
              hint: see `{} list setups`, or use --settings",
-            description.name(),
+            adapter_file.name(),
             program::command()
         )));
     }

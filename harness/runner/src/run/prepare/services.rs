@@ -19,34 +19,37 @@ const WORKERS_OF_A_NODE: usize = 6;
 const OBSERVER_RATE: f64 = 100.0;
 
 /// Replaces the options of a load that test commands do not have.
-pub(super) fn fit_to_own_load(spec: &mut RunSpec, description: &Adapter) -> Result<(), BadUsage> {
+pub(super) fn fit_to_own_load(spec: &mut RunSpec, adapter_file: &Adapter) -> Result<(), BadUsage> {
     if spec.read_only_nodes > 0 || spec.fail_fast || spec.final_reads == FinalReads::EachLeader {
         return Err(BadUsage(
             "--read-only-nodes, --fail-fast and --final-reads need a client in the adapter file"
                 .to_owned(),
         ));
     }
-    spec.concurrency = (WORKERS_OF_A_NODE * description.served_nodes(spec.nodes))
+    spec.concurrency = (WORKERS_OF_A_NODE * adapter_file.served_nodes(spec.nodes))
         .try_into()
         .map_err(|_| BadUsage("too many nodes have test commands".to_owned()))?;
     spec.keys = 1;
-    spec.rate = if description.test_commands(&spec.workload).next().is_none() {
+    spec.rate = if adapter_file.test_commands(&spec.workload).next().is_none() {
         OBSERVER_RATE
     } else if spec.rate == 0.0 {
-        description.command_rate()
+        adapter_file.command_rate()
     } else {
-        spec.rate.min(description.command_rate())
+        spec.rate.min(adapter_file.command_rate())
     };
     spec.bursts = false;
     spec.vary_load = false;
     Ok(())
 }
 
-/// Refuses steps for a service that the description lacks, and options that count all nodes as one service.
+/// Refuses steps for a service that the adapter file lacks, and options that count all nodes as one service.
 pub(super) fn check_steps(run: &ResolvedRun) -> Result<(), String> {
-    let description = run.description();
-    let services =
-        if description.has_services() { description.services(run.spec.nodes) } else { Vec::new() };
+    let adapter_file = run.adapter_file();
+    let services = if adapter_file.has_services() {
+        adapter_file.services(run.spec.nodes)
+    } else {
+        Vec::new()
+    };
     if services.len() > 1 && run.spec.keep_quorum {
         return Err("--keep-quorum is for a system with one service\n\
                     hint: `spare` exempts a service from faults"
@@ -67,7 +70,7 @@ pub(super) fn check_steps(run: &ResolvedRun) -> Result<(), String> {
         }
         let Some(name) = spec.service else { continue };
         if services.iter().all(|service| service.name != name && service.group != name) {
-            let known = description.legend().unwrap_or_else(|| "none".to_owned());
+            let known = adapter_file.legend().unwrap_or_else(|| "none".to_owned());
             return Err(format!(
                 "the step `{} {variant}` names no service\nhint: there are {known}",
                 planned.kind.name
@@ -80,19 +83,19 @@ pub(super) fn check_steps(run: &ResolvedRun) -> Result<(), String> {
 impl ResolvedRun {
     /// The time that its services may need to start, and that its test commands need beside the load.
     pub fn time_of_services(&self) -> Duration {
-        let description = self.description();
-        let services = description
+        let adapter_file = self.adapter_file();
+        let services = adapter_file
             .services(self.spec.nodes)
             .into_iter()
-            .filter(|_| description.has_services());
+            .filter(|_| adapter_file.has_services());
         // The first command, those that outlast the load, and the last command.
-        let commands = if description.has_own_load() {
-            3 * description.command_timeout()
+        let commands = if adapter_file.has_own_load() {
+            3 * adapter_file.command_timeout()
         } else {
             Duration::ZERO
         };
         services.map(|service| service.start_timeout).sum::<Duration>()
-            + description.setup_timeout().unwrap_or_default()
+            + adapter_file.setup_timeout().unwrap_or_default()
             + commands
     }
 }

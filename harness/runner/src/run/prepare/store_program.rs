@@ -29,8 +29,8 @@ const SERVE: &str = "serve";
 const NODE: &str = "node";
 
 /// Whether the nodes of a system are builds of the store, by the program of its upgrades.
-pub(in crate::run) fn is_run_by(description: &Adapter) -> bool {
-    description.upgrade_program() == Some(PROGRAMS[0].name)
+pub(in crate::run) fn is_run_by(adapter_file: &Adapter) -> bool {
+    adapter_file.upgrade_program() == Some(PROGRAMS[0].name)
 }
 
 /// The program that the value of an option names: a file, a folder with one, or `built-in`.

@@ -12,12 +12,12 @@ use crate::run::RunSpec;
 use crate::run::spec::DEFAULT_SYSTEM;
 use crate::usage::{BadUsage, unknown};
 
-/// A system with its description.
+/// A system with its adapter file.
 #[derive(Clone)]
 pub struct Subject {
     pub entry: &'static SystemEntry,
-    pub description: Arc<Adapter>,
-    /// The absolute path of the description, unless it is built in.
+    pub adapter_file: Arc<Adapter>,
+    /// The absolute path of the adapter file, unless it is built in.
     pub adapter: Option<PathBuf>,
 }
 
@@ -37,20 +37,20 @@ impl Subject {
 
     fn built_in(name: &str) -> Result<Subject, BadUsage> {
         let entry = entry(name)?;
-        let description = systems::description(name).ok_or_else(|| {
+        let adapter_file = systems::adapter_file(name).ok_or_else(|| {
             BadUsage(format!(
                 "--system {name} needs --adapter\nhint: docs/reference/adapter-file.md"
             ))
         })?;
-        Ok(Subject { entry, description, adapter: None })
+        Ok(Subject { entry, adapter_file, adapter: None })
     }
 
     fn read(system: &str, given: &Path, out: &Path) -> Result<Subject, BadUsage> {
         let shown = given.display();
         let path = bundled::adapter(given, out)
             .map_err(|error| BadUsage(format!("cannot write {shown}: {error}")))?;
-        let description = Adapter::read(&path).map_err(|error| BadUsage(error.to_string()))?;
-        let implied = description.entry();
+        let adapter_file = Adapter::read(&path).map_err(|error| BadUsage(error.to_string()))?;
+        let implied = adapter_file.entry();
         if system != DEFAULT_SYSTEM && entry(system)?.name != implied.name {
             return Err(BadUsage(format!(
                 "--system {system} with --adapter: {shown} does not describe a system of this kind\n\
@@ -58,20 +58,20 @@ impl Subject {
                 implied.name
             )));
         }
-        for text in description.limits() {
+        for text in adapter_file.limits() {
             crate::run::spec::limit(text)
                 .map_err(|error| BadUsage(format!("{shown}: limit {text:?}: {error}")))?;
         }
-        for (name, value) in description.run_options() {
+        for (name, value) in adapter_file.run_options() {
             crate::run::spec::adapter_options::check(name, value)
                 .map_err(|error| BadUsage(format!("{shown}: options.{name}: {error}")))?;
         }
-        description.images().map_err(|error| BadUsage(error.to_string()))?;
-        description
+        adapter_file.images().map_err(|error| BadUsage(error.to_string()))?;
+        adapter_file
             .keep_out_of_mounts(out)
             .map_err(|error| BadUsage(format!("--out {}: {error}", out.display())))?;
         let adapter = Some(std::path::absolute(&path).unwrap_or(path));
-        Ok(Subject { entry: implied, description: Arc::new(description), adapter })
+        Ok(Subject { entry: implied, adapter_file: Arc::new(adapter_file), adapter })
     }
 
     /// The same run on this system, from any working directory.
@@ -83,12 +83,12 @@ impl Subject {
 
     /// The name of the system, for people.
     pub fn name(&self) -> &'static str {
-        self.description.name()
+        self.adapter_file.name()
     }
 
     /// Finds a workload that the system offers.
     pub fn workload(&self, name: &str) -> Result<&'static Workload, BadUsage> {
-        let offered = self.description.offered_workloads();
+        let offered = self.adapter_file.offered_workloads();
         if let Some(workload) = offered.iter().find(|workload| workload.name == name) {
             return Ok(workload);
         }

@@ -18,7 +18,7 @@ pub(in crate::run) struct NodeProgram {
 /// The version in which nodes are restarted.
 pub(in crate::run) enum Upgrade {
     Program(NodeProgram),
-    /// A folder in which the description of the system finds its programs, or the source of an image.
+    /// A folder in which the adapter file of the system finds its programs, or the source of an image.
     Folder(PathBuf),
 }
 
@@ -34,10 +34,10 @@ pub(in crate::run) struct NodePrograms {
 /// The programs that replace the system's usual one.
 pub(in crate::run) fn programs(
     spec: &RunSpec,
-    description: &Adapter,
+    adapter_file: &Adapter,
 ) -> Result<NodePrograms, BadUsage> {
-    if !store_program::is_run_by(description) {
-        let upgrade = spec.upgrade_to.as_deref().map(|folder| folder_of(description, folder));
+    if !store_program::is_run_by(adapter_file) {
+        let upgrade = spec.upgrade_to.as_deref().map(|folder| folder_of(adapter_file, folder));
         return Ok(NodePrograms {
             first: None,
             upgrade: upgrade.transpose()?.map(Upgrade::Folder),
@@ -54,10 +54,10 @@ pub(in crate::run) fn programs(
 
 /// Checks these programs, and makes their paths absolute, so that the scenario of the run works
 /// from any folder.
-pub(in crate::run) fn resolve(spec: &mut RunSpec, description: &Adapter) -> Result<(), BadUsage> {
-    if let Some(Upgrade::Folder(folder)) = programs(spec, description)?.upgrade {
+pub(in crate::run) fn resolve(spec: &mut RunSpec, adapter_file: &Adapter) -> Result<(), BadUsage> {
+    if let Some(Upgrade::Folder(folder)) = programs(spec, adapter_file)?.upgrade {
         spec.upgrade_to = Some(folder);
-    } else if store_program::is_run_by(description) {
+    } else if store_program::is_run_by(adapter_file) {
         spec.programs = spec.programs.as_deref().map(store_program::absolute);
         spec.upgrade_to = spec.upgrade_to.as_deref().map(store_program::absolute);
     }
@@ -66,18 +66,18 @@ pub(in crate::run) fn resolve(spec: &mut RunSpec, description: &Adapter) -> Resu
 
 /// The absolute path of a folder that has the program of an upgrade. For nodes from an image, the
 /// source of another one.
-fn folder_of(description: &Adapter, folder: &Path) -> Result<PathBuf, BadUsage> {
-    if description.has_node_image() && !description.has_services() {
+fn folder_of(adapter_file: &Adapter, folder: &Path) -> Result<PathBuf, BadUsage> {
+    if adapter_file.has_node_image() && !adapter_file.has_services() {
         let source =
             Source::new(&folder.to_string_lossy(), &std::env::current_dir().unwrap_or_default());
         images::load(&source).map_err(|error| BadUsage(format!("--upgrade-to: {error}")))?;
         return Ok(source.to_string().into());
     }
-    let name = description.upgrade_program().ok_or_else(|| {
+    let name = adapter_file.upgrade_program().ok_or_else(|| {
         BadUsage(format!(
             "--upgrade-to does not work for the system {}\n\
              hint: its adapter file needs a section [upgrade]; see docs/reference/adapter-file.md",
-            description.name()
+            adapter_file.name()
         ))
     })?;
     let absolute = std::path::absolute(folder).ok();

@@ -4,20 +4,20 @@ use systems::Adapter;
 
 use super::resolved::ResolvedRun;
 
-/// Options that reach the nodes through the templates of a description only.
+/// Options that reach the nodes through the templates of an adapter file only.
 const OF_TEMPLATES: [&str; 6] = ["storage", "fsync", "shards", "snapshot_entries", "setup", "bug"];
 /// Options of the nodes' network, which a running cluster has itself.
 const OF_PLATFORMS: [&str; 2] = ["platform", "fabric"];
 
 /// The options that a system ignores, by their names in `run.json`.
-pub(in crate::run) fn ignored(description: &Adapter) -> Vec<&'static str> {
-    let unused = OF_TEMPLATES.into_iter().filter(|option| !description.uses_option(option));
-    unused.chain(OF_PLATFORMS.into_iter().filter(|_| description.external.is_some())).collect()
+pub(in crate::run) fn ignored(adapter_file: &Adapter) -> Vec<&'static str> {
+    let unused = OF_TEMPLATES.into_iter().filter(|option| !adapter_file.uses_option(option));
+    unused.chain(OF_PLATFORMS.into_iter().filter(|_| adapter_file.external.is_some())).collect()
 }
 
 /// The long names of the options that differ from their defaults, and that the system ignores.
 pub fn options_without_effect(run: &ResolvedRun) -> Vec<&'static str> {
-    let ignored = ignored(&run.description());
+    let ignored = ignored(&run.adapter_file());
     let mut changed = run.spec.changed_options();
     changed.retain(|name| ignored.contains(&name.replace('-', "_").as_str()));
     changed
@@ -25,12 +25,12 @@ pub fn options_without_effect(run: &ResolvedRun) -> Vec<&'static str> {
 
 /// The sentence about such an option.
 pub fn warning(run: &ResolvedRun, option: &str) -> String {
-    format!("--{option} has no effect on the system {}", run.description().name())
+    format!("--{option} has no effect on the system {}", run.adapter_file().name())
 }
 
 /// A sentence if the replicas of a set may differ, and some of them have no client that would see it.
 pub fn unread_replicas(run: &ResolvedRun) -> Option<String> {
-    let nodes = run.description().served_nodes(run.spec.nodes);
+    let nodes = run.adapter_file().served_nodes(run.spec.nodes);
     let clients = run.parts_with_late_elements().map(|part| part.clients.workers().len()).min()?;
     (clients < nodes).then(|| {
         format!("only {clients} of {nodes} nodes get a client, so the others may lose elements unnoticed; raise --concurrency")

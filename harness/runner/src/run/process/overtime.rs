@@ -4,7 +4,7 @@
 //! processor. A cluster that sleeps or hangs waits for none, and gains next to nothing. During the extra
 //! time a file asks the night to pause its other runs.
 //!
-//! Outside of a night these functions make no further system call, which would move a sealed run's times.
+//! Outside of a night these functions make no further system call, which would move a simulated run's times.
 //!
 //! The delay is measured, because a repetition could not tell a busy machine from a rare hang: both
 //! usually pass the second time.

@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use platform::output;
 use record::refusal;
-use report::figures::Percentile;
 use report::live::{LiveLine, LiveMode, LiveNumbers};
-use report::results::{DESCRIPTION, REMARKS, RunInfo};
+use report::metrics::Percentile;
+use report::results::{ADAPTER_FILE, REMARKS, RunInfo};
 use workloads::history::{Event, EventKind, Process};
 
 /// The state of a run in progress.
@@ -15,7 +15,7 @@ pub struct Progress<'a> {
     pub elapsed: Duration,
     /// All events so far.
     pub events: &'a [Event],
-    /// Descriptions of the active faults.
+    /// Adapter files of the active faults.
     pub faults: &'a [String],
 }
 
@@ -60,7 +60,7 @@ impl ProgressPrinter {
         if let Some(services) = info.services() {
             output::note(&format!("services {services}"));
         }
-        let remarks = info.options[DESCRIPTION][REMARKS].as_array().into_iter().flatten();
+        let remarks = info.options[ADAPTER_FILE][REMARKS].as_array().into_iter().flatten();
         for remark in remarks.filter_map(|remark| remark.as_str()) {
             output::note(&format!("note: {}", output::one_line(remark)));
         }

@@ -54,7 +54,7 @@ impl Stop {
         Ok(Stop { requested, ends_faults: watch::channel(false).1 })
     }
 
-    /// Also listens for SIGUSR1, with which a sealed world ends the faults when it branches.
+    /// Also listens for SIGUSR1, with which a simulation ends the faults when it branches.
     pub(crate) fn with_branches(self) -> std::io::Result<Stop> {
         let mut branched = signal(SignalKind::user_defined1())?;
         let (sender, ends_faults) = watch::channel(false);

@@ -71,7 +71,7 @@ pub(in crate::run) fn find_failures(folder: &Path) -> anyhow::Result<Vec<Failure
     }
     let spec = RunSpec::from_run(folder)?;
     let subject = Subject::resolve(&spec.system, spec.adapter.as_deref(), folder)?;
-    let rules = subject.description.log_rules();
+    let rules = subject.adapter_file.log_rules();
     let faults = recorded_run::faults(folder).unwrap_or_default();
     let notes = fs::read(folder.join(NOTES)).unwrap_or_default();
     let mut notes: BTreeMap<u16, NodeNotes> = serde_json::from_slice(&notes).unwrap_or_default();

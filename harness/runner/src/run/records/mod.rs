@@ -9,7 +9,7 @@ pub mod recorded_variables;
 pub mod run_files;
 pub mod run_folder;
 
-/// The entry of [`report::results::DESCRIPTION`] with all settings of a run, defaults included.
+/// The entry of [`report::results::ADAPTER_FILE`] with all settings of a run, defaults included.
 pub const SETTINGS: &str = "settings";
 /// The folder of a simulated run with the files that it has read from the machine.
 pub const KEPT_FILES: &str = "world-files";

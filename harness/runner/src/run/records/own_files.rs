@@ -20,7 +20,6 @@ use platform::output;
 
 use super::run_files;
 use super::run_folder::CREATED;
-use crate::run::sealed_world::kept_files;
 
 /// The name of a record. Each line is a JSON string, so that a line which a full disk has cut short cannot
 /// be mistaken for a shorter path.
@@ -311,10 +310,10 @@ fn is_folder(path: &Path) -> bool {
 }
 
 #[cfg(test)]
-pub mod tests {
+mod tests {
     use super::*;
 
-    pub fn write(root: &Path, files: &[&str]) {
+    fn write(root: &Path, files: &[&str]) {
         for file in files.iter().map(|file| root.join(file)) {
             fs::create_dir_all(file.parent().unwrap()).unwrap();
             fs::write(file, "").unwrap();

@@ -1,6 +1,6 @@
 //! The images in `run.json`, and their use when the run is made again.
 //!
-//! A sealed run repeats only with the same harness, libraries and paths. If it was made in a container
+//! A simulated run repeats only with the same harness, libraries and paths. If it was made in a container
 //! whose image is known, the command that repeats it moves into that image.
 
 use std::os::unix::process::CommandExt;
@@ -9,7 +9,7 @@ use std::process::Command;
 
 use images::{Container, Source};
 use platform::output;
-use report::results::{DESCRIPTION, RunInfo};
+use report::results::{ADAPTER_FILE, RunInfo};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -18,20 +18,20 @@ use crate::run::World;
 use crate::run::command_line;
 use crate::usage::BadUsage;
 
-/// The key in the facts about the description.
+/// The key in the facts about the adapter file.
 const IMAGES: &str = "images";
 
-/// Adds the digests of the loaded images to the facts about the description, and to the notes.
-pub(in crate::run) fn record(description: &mut Value, notes: &mut Vec<String>) {
+/// Adds the digests of the loaded images to the facts about the adapter file, and to the notes.
+pub(in crate::run) fn record(adapter_file: &mut Value, notes: &mut Vec<String>) {
     for image in images::loaded() {
-        description[IMAGES][image.source().to_string()] = image.digest().into();
+        adapter_file[IMAGES][image.source().to_string()] = image.digest().into();
         notes.push(format!("the image {} is {}", image.source(), image.digest()));
     }
 }
 
 /// The source and the digest of each image of a run.
 pub fn of_run(info: &RunInfo) -> impl Iterator<Item = (&str, &str)> {
-    let all = info.options[DESCRIPTION][IMAGES].as_object().into_iter().flatten();
+    let all = info.options[ADAPTER_FILE][IMAGES].as_object().into_iter().flatten();
     all.filter_map(|(source, digest)| Some((source.as_str(), digest.as_str()?)))
 }
 
@@ -49,8 +49,8 @@ pub fn load(info: &RunInfo, is_wanted: impl Fn(&str) -> bool) -> anyhow::Result<
 }
 
 fn harness_of(info: &RunInfo) -> Option<HarnessImage> {
-    let is_sealed = info.world == World::Sealed.to_string();
-    HarnessImage::deserialize(&info.host[HARNESS]).ok().filter(|_| is_sealed)
+    let is_simulated = info.world == World::Sealed.to_string();
+    HarnessImage::deserialize(&info.host[HARNESS]).ok().filter(|_| is_simulated)
 }
 
 /// Whether `replay` repeats this run in the image of its harness.

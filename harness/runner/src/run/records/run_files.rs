@@ -5,8 +5,6 @@ use std::path::Path;
 use clap::ValueEnum;
 use record::commands;
 
-use crate::run::sealed_world::kept_files;
-
 /// The kinds of file that may contain secrets although no program has printed one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Private {
@@ -89,10 +87,10 @@ pub fn kind(name: &Path) -> Option<RunFile> {
             RunFile::Printed
         }
         // `calls.log` and `variables.json` have hashes, from which a short secret can be recovered.
-        [super::KEPT_FILES | sealed::CALLS | "variables.json"] => {
+        [super::KEPT_FILES | tracer::CALLS | "variables.json"] => {
             RunFile::Private(Private::MachineFiles)
         }
-        [sealed::events::PACKETS] => RunFile::Private(Private::Packets),
+        [tracer::events::PACKETS] => RunFile::Private(Private::Packets),
         ["nodes", _, "data" | "tmp" | "disk" | "backing"] => RunFile::Private(Private::NodeData),
         [name] if INTERNAL.contains(&name) || is_half_written(name) => RunFile::Internal,
         ["nodes", _, "migrated" | "container-files" | "copy-of"]

@@ -7,11 +7,11 @@ use clap::{Args, ValueEnum};
 use nemesis::plan::Program;
 use platform::disk::DiskModel;
 use platform::{FabricChoice, PlatformChoice};
-use report::figures::Limit;
-use sealed::halt::Halt;
+use report::metrics::Limit;
 use serde::{Deserialize, Serialize};
 use systems::setup::SetupSpec;
 use systems::{FsyncMode, ReadMode, SNAPSHOT_ENTRIES, StorageMode};
+use tracer::halt::Halt;
 
 use super::value;
 use crate::run::spec::observation::Observation;

@@ -142,8 +142,8 @@ impl RunSpec {
         self.without_operations.iter().flat_map(|names| names.split(',')).map(str::trim)
     }
 
-    /// Whether the run happens in a sealed world.
-    pub fn is_sealed(&self) -> bool {
+    /// Whether the run happens in a simulation.
+    pub fn is_simulated(&self) -> bool {
         self.world == World::Sealed
     }
 }

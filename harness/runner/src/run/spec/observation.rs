@@ -1,12 +1,12 @@
-//! The events that a sealed run records for the command that started it, in `events.json`.
+//! The events that a simulated run records for the command that started it, in `events.json`.
 
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use sealed::events::{Observe, Observed};
 use serde::{Deserialize, Serialize};
+use tracer::events::{Observe, Observed};
 
 const FILE: &str = "events.json";
 

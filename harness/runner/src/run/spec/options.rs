@@ -7,10 +7,10 @@ use std::time::Duration;
 use nemesis::plan::Program;
 use platform::disk::DiskModel;
 use platform::{FabricChoice, PlatformChoice};
-use report::figures::Limit;
-use sealed::halt::Halt;
+use report::metrics::Limit;
 use systems::setup::SetupSpec;
 use systems::{FsyncMode, ReadMode, StorageMode};
+use tracer::halt::Halt;
 
 use super::value::OptionValue;
 use super::{Breakage, Ending, FinalReads, FirstStart, RunSpec, SpareClients, World};
@@ -128,19 +128,19 @@ options! {
     "fabric" fabric: pub fn fabric(FabricChoice);
     "hold" hold: pub fn hold(bool);
 
-    "paced" paced: pub(crate) fn paced(bool);
+    "paced" paced: pub fn paced(bool);
     "spares" spares: pub fn spares(SpareClients);
-    "stop-at" stop_at: pub(crate) fn stop_at(Duration);
-    "stop-at-crash" stop_at_crash: pub(crate) fn stop_at_crash(bool);
-    "rate-probe" rate_probe: pub(crate) fn rate_probe(bool);
+    "stop-at" stop_at: pub fn stop_at(Duration);
+    "stop-at-crash" stop_at_crash: pub fn stop_at_crash(bool);
+    "rate-probe" rate_probe: pub fn rate_probe(bool);
     "control" control: pub fn control(Breakage);
-    "election-limit" election_limit: pub(crate) fn election_limit(Duration);
-    "role-interval" role_interval: pub(crate) fn role_interval(Duration);
-    "full-log" full_log: pub(crate) fn full_log(bool);
-    "leak-clock" leak_clock: pub(crate) fn leak_clock(bool);
+    "election-limit" election_limit: pub fn election_limit(Duration);
+    "role-interval" role_interval: pub fn role_interval(Duration);
+    "full-log" full_log: pub fn full_log(bool);
+    "leak-clock" leak_clock: pub fn leak_clock(bool);
     "branch" branch: pub fn branch([u64; 2]);
     "observe" observe: pub fn observe(Observation);
-    "halt" halt: pub(crate) fn halt(Halt);
+    "halt" halt: pub fn halt(Halt);
 }
 
 #[cfg(test)]

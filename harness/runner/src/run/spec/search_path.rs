@@ -1,8 +1,8 @@
-//! The PATH of a sealed world.
+//! The PATH of a simulation.
 //!
 //! The whole PATH of the user would make the same seed give another run in every shell. So a world
 //! gets the usual folders, and before them only those in which the user's PATH has a program that
-//! the description names. The run records them as `--search-path`.
+//! the adapter file names. The run records them as `--search-path`.
 
 use std::collections::BTreeSet;
 use std::env;

@@ -217,7 +217,7 @@ mod tests {
     fn with_every_option() -> RunSpec {
         let spec = RunSpec::from_words(EVERY_OPTION.split(' ')).unwrap();
         let spec = spec.limits(vec!["failover under 2s".parse().unwrap()]);
-        spec.step("1s for 2s: kill one".parse().unwrap()).halt(sealed::halt::Halt::default())
+        spec.step("1s for 2s: kill one".parse().unwrap()).halt(tracer::halt::Halt::default())
     }
 
     #[test]
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn the_world_simulated_is_accepted_and_stored_as_sealed() {
+    fn the_world_simulated_is_accepted_and_stored_as_simulated() {
         let spec = RunSpec::from_words(["--world=simulated"]).unwrap();
         assert_eq!(spec.arguments().unwrap(), ["--world=sealed"]);
         assert_eq!(spec.recorded()["world"], "sealed");

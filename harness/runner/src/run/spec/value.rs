@@ -8,11 +8,11 @@ use clap::ValueEnum;
 use nemesis::plan::Program;
 use platform::disk::DiskModel;
 use platform::{FabricChoice, PlatformChoice};
-use report::figures::Limit;
-use sealed::halt::Halt;
+use report::metrics::Limit;
 use serde_json::Value;
 use systems::setup::SetupSpec;
 use systems::{FsyncMode, ReadMode, StorageMode};
+use tracer::halt::Halt;
 
 use super::{Breakage, Ending, FinalReads, FirstStart, SpareClients, World};
 use crate::run::spec::observation::Observation;

@@ -5,7 +5,7 @@ use super::*;
 /// A history of operations that do not overlap, one per second. Each is `NODE F ARGUMENT`, followed
 /// by a result if that differs from the argument, or by `?` if its outcome is unknown. `NODE@KEY`
 /// chooses another key than 0, and each node has one process.
-pub fn history(operations: &str) -> Vec<Event> {
+pub(crate) fn history(operations: &str) -> Vec<Event> {
     let mut events = Vec::new();
     let mut crashes = 0;
     for operation in operations.split("; ") {

@@ -46,7 +46,7 @@ impl<'a> CrashWatch<'a> {
         part: impl Future<Output = T>,
     ) -> Option<T> {
         // Test commands cannot be left open, so their runs go on.
-        if !self.options.spec.stop_at_crash || self.options.description().has_own_load() {
+        if !self.options.spec.stop_at_crash || self.options.adapter_file().has_own_load() {
             return Some(part.await);
         }
         self.crashed = self.crashed.or_else(|| self.exited_node());
@@ -69,14 +69,14 @@ impl<'a> CrashWatch<'a> {
     }
 
     async fn next_crash(&mut self) -> NodeId {
-        let description = self.options.description();
+        let adapter_file = self.options.adapter_file();
         loop {
             sleep(INTERVAL).await;
             let has_panicked = |node: &NodeId| {
                 self.cluster.flush_log(*node);
                 let scanner = self.scanners.entry(*node).or_default();
                 let expected = self.cluster.expected(*node);
-                scanner.finds_crash(&self.cluster.log(*node), &expected, description.log_rules())
+                scanner.finds_crash(&self.cluster.log(*node), &expected, adapter_file.log_rules())
             };
             let panicked = self.cluster.nodes().iter().copied().find(has_panicked);
             if let Some(node) = panicked.or_else(|| self.exited_node()) {

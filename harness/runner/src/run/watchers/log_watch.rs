@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -10,9 +9,9 @@ use std::time::{Duration, Instant};
 
 use platform::NodeId;
 use report::node_log::{ARRIVALS, Arrival};
-use sealed::requests::{self, LogLength, Request};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
+use tracer::requests::{self, LogLength, Request};
 
 use crate::run::load::recorder::Recorder;
 use crate::run::nodes::QuietParts;
@@ -20,7 +19,7 @@ use crate::run::nodes::cluster::Cluster;
 
 /// Interval between two looks at the logs, and so the precision of the times.
 const INTERVAL: Duration = Duration::from_millis(20);
-/// Interval between two requests to the tracer of a sealed world, which has noted the exact times.
+/// Interval between two requests to the tracer of a simulation, which has noted the exact times.
 const TRACER_INTERVAL: Duration = Duration::from_millis(500);
 /// Most records of a run, about 30 MB. Later lines have their own times only.
 const ARRIVALS_MAX: usize = 1_000_000;

@@ -12,7 +12,7 @@ use crate::run::nodes::cluster::Cluster;
 const INTERVAL: Duration = Duration::from_millis(250);
 
 /// Reports each node that has used more than this many MiB at once. Runs until it is dropped.
-pub async fn watch_memory(cluster: Arc<Cluster>, limit: u64, findings: Findings) {
+pub(crate) async fn watch_memory(cluster: Arc<Cluster>, limit: u64, findings: Findings) {
     loop {
         tokio::time::sleep(INTERVAL).await;
         let cluster = cluster.clone();

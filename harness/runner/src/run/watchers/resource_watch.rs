@@ -1,4 +1,4 @@
-//! Records what the nodes of a real run use, and whether the harness was starved. In a sealed run the
+//! Records what the nodes of a real run use, and whether the harness was starved. In a simulated run the
 //! tracer records the nodes, and virtual time waits for the harness.
 
 use std::collections::BTreeMap;

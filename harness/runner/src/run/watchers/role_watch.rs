@@ -12,10 +12,10 @@ use std::time::{Duration, Instant};
 
 use platform::NodeId;
 use report::results::{NodeRole, RoleSample};
-use sealed::requests::Request;
 use systems::NodeStatus;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
+use tracer::requests::Request;
 
 use crate::run::load::recorder::Recorder;
 use crate::run::nodes::cluster::Cluster;
@@ -33,7 +33,7 @@ pub struct RoleWatch {
 }
 
 impl RoleWatch {
-    /// Starts to record samples to `path`. Times count from `began`. With `leaders`, a sealed world
+    /// Starts to record samples to `path`. Times count from `began`. With `leaders`, a simulation
     /// hears of each new leader.
     pub(crate) fn recording(
         cluster: Arc<Cluster>,
@@ -56,7 +56,7 @@ impl RoleWatch {
     }
 }
 
-/// The nodes that a sealed world takes for the leaders.
+/// The nodes that a simulation takes for the leaders.
 pub(crate) struct ToldLeaders(Vec<u16>);
 
 impl ToldLeaders {

@@ -54,7 +54,7 @@ pub(super) struct Faults {
 
 /// The number of operations.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub struct Counts {
+pub(super) struct Counts {
     pub(super) writes: usize,
     pub(super) syncs: usize,
 }

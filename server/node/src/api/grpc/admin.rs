@@ -13,15 +13,15 @@ use proto::admin::{
 };
 use proto::kv::ErrorKind;
 use proto::repairs::respond;
-use tonic::{Request, Response, Status};
 use server_core::replica::{MemberChange, MemberRole, MemberStatus, Repairs};
 use server_core::types::{GroupId, NodeId, Role};
+use tonic::{Request, Response, Status};
 
+use super::refusal::{Access, Refusal};
+use super::router::Api;
 use crate::api::NodeDetails;
 use crate::driver::{Administer, Administered};
 use crate::resharding::{AbortError, AddError, Nodes, RebalanceError};
-use super::refusal::{Access, Refusal};
-use super::router::Api;
 
 /// Default time limit for a change of members.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);

@@ -5,9 +5,9 @@ use std::task::Waker;
 
 use prost::Message as _;
 use proto::kv::pipelined_response::Response;
-use tokio::sync::oneshot;
 use server_core::state_machine::QueryReply;
 use server_core::types::GroupId;
+use tokio::sync::oneshot;
 
 use super::refusal::Access;
 use super::unread::{Account, Charge};

@@ -8,19 +8,19 @@ use prost::Message;
 use proto::admin::backup_server::{Backup, BackupServer};
 use proto::admin::{BackupChunk, ReadGroupRequest};
 use proto::kv::ErrorKind;
+use server_core::state_machine::{Query, StateStoreError};
+use server_core::types::GroupId;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
-use server_core::state_machine::{Query, StateStoreError};
-use server_core::types::GroupId;
 
-use crate::backup::{Record, SnapshotExport};
-use crate::driver::Administer;
-use crate::security::{Credential, Right};
 use super::refusal::{Access, Refusal};
 use super::revocable::revocable;
 use super::router::Api;
+use crate::backup::{Record, SnapshotExport};
+use crate::driver::Administer;
+use crate::security::{Credential, Right};
 
 /// Streams that one port sends at once.
 const STREAMS_MAX: usize = 4;
@@ -43,7 +43,7 @@ pub(crate) struct BackupService {
 
 impl BackupService {
     /// The service for a gRPC server.
-    pub fn server(api: Api) -> BackupServer<BackupService> {
+    pub(crate) fn server(api: Api) -> BackupServer<BackupService> {
         BackupServer::new(BackupService { api, streams: Arc::new(Semaphore::new(STREAMS_MAX)) })
     }
 }

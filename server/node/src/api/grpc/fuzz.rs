@@ -9,11 +9,11 @@ use proto::kv::PipelinedRequest;
 use server_core::shard::ShardMap;
 use server_core::types::NodeId;
 
+use super::operation;
+use super::router::ApiConfig;
 use crate::config::{Limits, Mode};
 use crate::resharding::ShardMapCache;
 use crate::transport::Directory;
-use super::operation;
-use super::router::ApiConfig;
 
 static VIEW: LazyLock<ShardMapCache> = LazyLock::new(|| {
     let map = ShardMap::first(&[NodeId(1)].into(), 8);

@@ -12,11 +12,11 @@ use proto::kv::{
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::security::{Caller, Credential, Right};
 use super::pipeline::PipelineStream;
 use super::revocable::revocable;
 use super::router::Api;
 use super::watch;
+use crate::security::{Caller, Credential, Right};
 
 /// The gRPC service `Kv`.
 #[derive(Debug)]

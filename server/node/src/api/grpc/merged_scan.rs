@@ -20,10 +20,10 @@ use server_core::shard::Shards;
 use server_core::state_machine::{KeyRange, Page};
 use server_core::types::GroupId;
 
-use crate::resharding::{PartError, PartQuery};
 use super::operation::{key_range, page_keys, scanned};
 use super::refusal::Refusal;
 use super::router::Api;
+use crate::resharding::{PartError, PartQuery};
 
 /// A group reads this many times its even share of a page, so that one round usually fills it.
 const SHARE_FACTOR: usize = 2;

@@ -3,10 +3,10 @@
 use prost::Message;
 use proto::client::PipelineCut;
 use proto::kv::{ErrorDetail, ErrorKind, PipelineError};
-use tonic::{Code, Status};
 use server_core::replica::Rejection;
 use server_core::shard::SpansGroups;
 use server_core::types::NodeId;
+use tonic::{Code, Status};
 
 use super::unread::LARGE_BYTES_MAX;
 use crate::driver::NodeError;

@@ -8,8 +8,8 @@ use tokio_stream::Stream;
 use tonic::Status;
 use tonic::codegen::BoxStream;
 
-use crate::security::{Credential, Right};
 use super::refusal::Refusal;
+use crate::security::{Credential, Right};
 
 /// A stream that ends when its client loses a right.
 struct Revocable<S> {

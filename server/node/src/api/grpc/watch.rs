@@ -13,12 +13,12 @@ use futures_util::future::BoxFuture;
 use futures_util::{StreamExt as _, stream};
 use prost::Message as _;
 use proto::kv::{ErrorKind, ResponseHeader, WatchEvent, WatchRequest, WatchResponse};
-use tokio::sync::OwnedSemaphorePermit;
-use tonic::codegen::BoxStream;
 use server_core::consensus::Lack;
 use server_core::state_machine::ChangeEvent;
-use server_core::watch::{Watch, WatchBatch, WatchError};
 use server_core::types::GroupId;
+use server_core::watch::{Watch, WatchBatch, WatchError};
+use tokio::sync::OwnedSemaphorePermit;
+use tonic::codegen::BoxStream;
 
 use super::operation::{key_range, to_wire, whole_range};
 use super::refusal::{Access, Refusal};

@@ -8,11 +8,11 @@ use proto::admin::admin_server::Admin;
 use proto::kv::ErrorKind;
 use proto::kv::kv_server::Kv;
 
-use crate::metrics::Refused;
-use crate::security::{Caller, ConnectionHandle, Port, Route};
 use super::gateway::{Gateway, Shared};
 use super::host::foreign_host;
 use super::reply::Failure;
+use crate::metrics::Refused;
+use crate::security::{Caller, ConnectionHandle, Port, Route};
 
 /// Middleware of all routes. Adds the [`Caller`] to a request, or refuses it.
 pub(super) async fn check<K: Kv, A: Admin>(

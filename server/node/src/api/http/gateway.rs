@@ -20,15 +20,15 @@ use proto::repairs::WithRepairs;
 use serde_json::{Value, json};
 use server_core::types::NodeId;
 
+use super::query::{Query, decode};
+use super::reply::Failure;
+use super::{access, kv, overflow};
 use crate::api::NodeDetails;
 use crate::api::grpc::{Api, LargeRequests, Unread};
 use crate::api::readiness::Readiness;
 use crate::metrics::{Metrics, Operation, classic_text, exposition};
 use crate::security::{Caller, ConnectionHandle, Guard};
 use crate::transport::Directory;
-use super::query::{Query, decode};
-use super::reply::Failure;
-use super::{access, kv, overflow};
 
 /// Time for the body to arrive, in addition to the time for the request itself.
 const BODY_PATIENCE: Duration = Duration::from_secs(1);

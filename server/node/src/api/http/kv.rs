@@ -15,11 +15,11 @@ use proto::kv::{
 };
 use serde_json::{Value, json};
 
-use crate::metrics::Operation;
-use crate::security::Caller;
 use super::gateway::{Gateway, Shared, key};
 use super::query::{Query, after_prefix};
 use super::reply::{Failure, etag, header_json, key_value_json, raw};
+use crate::metrics::Operation;
+use crate::security::Caller;
 
 /// The condition for a write.
 #[derive(Debug, PartialEq, Eq)]

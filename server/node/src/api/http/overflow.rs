@@ -5,8 +5,8 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
-use crate::security::ConnectionHandle;
 use super::reply::Failure;
+use crate::security::ConnectionHandle;
 
 /// Paths that are served on each connection.
 const PROBES: [&str; 3] = ["/healthz", "/readyz", "/metrics"];

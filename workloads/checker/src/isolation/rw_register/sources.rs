@@ -9,7 +9,7 @@ use crate::model::Initial;
 
 /// The source of a read value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Source {
+pub(crate) enum Source {
     /// This write, as a position in the list of writes.
     Write(u32),
     /// The initial value of the key.

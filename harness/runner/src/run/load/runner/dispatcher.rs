@@ -10,7 +10,7 @@ use nemesis::Action;
 use nemesis::faults::{KILL, POWER_LOSS};
 use nemesis::record::{FaultRecord, replace_or_push};
 use nemesis::sequence::Sequence;
-use report::figures::{LoadRecord, Shortfall, shortfall};
+use report::metrics::{LoadRecord, Shortfall, shortfall};
 use systems::Completion;
 use workloads::generator::Invocation;
 use workloads::history::{Event, EventKind, Process};
@@ -166,7 +166,7 @@ impl Dispatcher {
         self.proof_under_load = Some(proof);
     }
 
-    /// Ends the main phase soon after this time. A timer for that would change a sealed run.
+    /// Ends the main phase soon after this time. A timer for that would change a simulated run.
     pub fn stop_at(&mut self, time: Option<Duration>) {
         self.stop_at = time;
     }

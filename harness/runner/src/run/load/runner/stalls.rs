@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-/// Shorter delays are the usual time slices of the kernel. The figures subtract those that delay the
+/// Shorter delays are the usual time slices of the kernel. The metrics subtract those that delay the
 /// start of an operation.
 const STALL_MIN: Duration = Duration::from_millis(20);
 /// Most stalls that are kept: at least half an hour of them.

@@ -67,7 +67,7 @@ struct Rest {
     recovered: Option<Duration>,
 }
 
-pub struct Pace {
+pub(crate) struct Pace {
     plan: Vec<PlannedFault>,
     time_limit: Duration,
     nodes: Vec<NodeId>,
@@ -119,7 +119,7 @@ impl Pace {
         }
     }
 
-    pub fn delay(&self) -> Duration {
+    pub(crate) fn delay(&self) -> Duration {
         self.delay
     }
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use report::figures::Backlog;
+use report::metrics::Backlog;
 use workloads::generator::Invocation;
 
 use super::flow::{Flow, Waiting};

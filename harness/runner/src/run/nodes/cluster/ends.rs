@@ -33,15 +33,15 @@ impl Cluster {
         self.note_fault_in_lives();
     }
 
-    /// An unknown check if the verdict depends on something that the description does not say. Must be
+    /// An unknown check if the verdict depends on something that the adapter file does not say. Must be
     /// called before the nodes are stopped.
-    pub(in crate::run) async fn check_ends(&self, description: &Adapter) -> Check {
+    pub(in crate::run) async fn check_ends(&self, adapter_file: &Adapter) -> Check {
         let follows_fault = |node: NodeId| match self.finished_before_faults.get() {
             Some(early) => !early.contains(&node),
             None => self.had_triggered_fault.load(Ordering::Relaxed),
         };
         let finished = self.finished().into_iter().map(|node| (node, follows_fault(node)));
-        let doubts = description.doubtful_ends(&finished.collect()).await;
+        let doubts = adapter_file.doubtful_ends(&finished.collect()).await;
         if doubts.is_empty() {
             return self.report_covered_exits();
         }

@@ -120,7 +120,7 @@ pub(in crate::run::phases) async fn rehearse(
     mut subject: Subject<'_>,
 ) -> Result<Rehearsal, String> {
     let options = subject.options;
-    let sequences = options.description().command_sequences(options.first().workload.name);
+    let sequences = options.adapter_file().command_sequences(options.first().workload.name);
     let position = options.seed.wrapping_sub(1) as usize % sequences.len().max(1);
     // After the load, each command runs alone and has a time limit.
     subject.system.end_load();

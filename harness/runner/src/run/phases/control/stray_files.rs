@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime};
 use platform::machine::{TMP, own_tmp};
 use platform::node_files::{NodePath, path_of, used_paths};
 use platform::{NodeId, ProcessState};
-use systems::described::assertions;
+use systems::adapted::assertions;
 
 use super::Subject;
 
@@ -60,7 +60,7 @@ impl ChangedFiles {
         let Subject { options, cluster, .. } = subject;
         let load = subject.dispatcher.events().last().map_or(0, |event| event.time);
         let since = SystemTime::now() - Duration::from_nanos(load);
-        let (log, description) = (cluster.log(node), options.description());
+        let (log, adapter_file) = (cluster.log(node), options.adapter_file());
         let folder = subject.folder.join("nodes").join(node.to_string());
         let data = folder.join("data");
         let skipped = [&log, &data, &options.spec.out];
@@ -78,7 +78,7 @@ impl ChangedFiles {
         for NodePath { inside, outside, .. } in paths {
             found.search(&inside, &outside);
         }
-        for path in [folder.as_path()].into_iter().chain(description.folder()) {
+        for path in [folder.as_path()].into_iter().chain(adapter_file.folder()) {
             found.search(path, path);
         }
         found

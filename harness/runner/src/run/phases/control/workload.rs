@@ -101,7 +101,7 @@ pub(super) async fn observe(subject: &mut Subject<'_>) -> Result<Observed, Strin
     if options.spec.control != Some(Breakage::Loss) {
         return outage_only("no disk fault needs a control");
     }
-    if !options.description().keeps_data(workload.name) {
+    if !options.adapter_file().keeps_data(workload.name) {
         return outage_only("the adapter file says that the nodes keep no data");
     }
 

@@ -4,8 +4,8 @@ use proto::kv::{ErrorKind, RequestContext};
 use server_core::shard::{Shards, SpansGroups};
 use server_core::types::GroupId;
 
-use crate::config::Limits;
 use super::{Refusal, ServedBy};
+use crate::config::Limits;
 
 pub(super) fn invalid(message: impl Into<String>) -> Refusal {
     Refusal::definite(ErrorKind::InvalidRequest, message)

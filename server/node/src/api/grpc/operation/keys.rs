@@ -9,12 +9,12 @@ use server_core::shard::Shards;
 use server_core::state_machine::{Query, QueryReply};
 use server_core::types::GroupId;
 
-use crate::config::Limits;
-use crate::driver::{Answered, Ask};
 use super::{
     Access, ApiConfig, Operation, Refusal, ReplyContext, ServedBy, check, mismatched, to_wire,
     write,
 };
+use crate::config::Limits;
+use crate::driver::{Answered, Ask};
 
 impl Operation for GetRequest {
     const ACCESS: Access = Access::Read;

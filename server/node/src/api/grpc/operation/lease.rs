@@ -10,11 +10,11 @@ use server_core::command::{Command, GrantLease, RevokeLease};
 use server_core::shard::Shards;
 use server_core::types::{GroupId, LogIndex};
 
-use crate::config::Limits;
-use crate::driver::{Answered, Ask};
 use super::{
     Access, ApiConfig, Operation, Refusal, ReplyContext, ServedBy, check, mismatched, write,
 };
+use crate::config::Limits;
+use crate::driver::{Answered, Ask};
 
 impl Operation for GrantLeaseRequest {
     fn forbid_forwarding(&mut self) {

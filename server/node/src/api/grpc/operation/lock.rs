@@ -5,9 +5,9 @@ use server_core::command::{Command, Lock, Unlock};
 use server_core::shard::Shards;
 use server_core::types::GroupId;
 
+use super::{ApiConfig, Operation, Refusal, ReplyContext, ServedBy, check, write};
 use crate::config::Limits;
 use crate::driver::{Answered, Ask};
-use super::{ApiConfig, Operation, Refusal, ReplyContext, ServedBy, check, write};
 
 impl Operation for LockRequest {
     fn forbid_forwarding(&mut self) {

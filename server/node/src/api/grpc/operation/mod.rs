@@ -20,13 +20,13 @@ use proto::kv::{ErrorKind, ResponseHeader};
 use server_core::shard::Shards;
 use server_core::types::{GroupId, LogIndex, Term};
 
-pub(super) use scan::{key_range, page_keys, scanned, whole_range};
-pub(super) use write::to_wire;
+use super::refusal::{Access, Refusal};
+use super::router::ApiConfig;
 use crate::config::Limits;
 use crate::driver::{Answered, Ask};
 use crate::metrics::Operation as Label;
-use super::refusal::{Access, Refusal};
-use super::router::ApiConfig;
+pub(super) use scan::{key_range, page_keys, scanned, whole_range};
+pub(super) use write::to_wire;
 
 /// The table of operations. Runs an expression on the operation in a request.
 macro_rules! on_any {

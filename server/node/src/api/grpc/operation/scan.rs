@@ -7,9 +7,9 @@ use server_core::shard::{Shards, SpansGroups};
 use server_core::state_machine::{KeyRange, Query, QueryReply};
 use server_core::types::GroupId;
 
+use super::{Access, ApiConfig, Operation, Refusal, ReplyContext, ServedBy, check, mismatched};
 use crate::config::Limits;
 use crate::driver::{Answered, Ask};
-use super::{Access, ApiConfig, Operation, Refusal, ReplyContext, ServedBy, check, mismatched};
 
 impl Operation for ScanRequest {
     const ACCESS: Access = Access::Read;

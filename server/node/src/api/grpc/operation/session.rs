@@ -5,9 +5,9 @@ use server_core::command::{CloseSession, Command, KeepSession, OpenSession};
 use server_core::shard::Shards;
 use server_core::types::GroupId;
 
+use super::{ApiConfig, Operation, Refusal, ReplyContext, ServedBy, check, write};
 use crate::config::Limits;
 use crate::driver::{Answered, Ask};
-use super::{ApiConfig, Operation, Refusal, ReplyContext, ServedBy, check, write};
 
 /// Is this one group's part of a request that another node performs in all groups?
 pub(super) fn is_part(request: &OpenSessionRequest) -> bool {

@@ -12,9 +12,9 @@ use server_core::command::{
 use server_core::shard::Shards;
 use server_core::types::GroupId;
 
+use super::{ApiConfig, Operation, Refusal, ReplyContext, ServedBy, check, to_wire, write};
 use crate::config::Limits;
 use crate::driver::{Answered, Ask};
-use super::{ApiConfig, Operation, Refusal, ReplyContext, ServedBy, check, to_wire, write};
 
 impl Operation for TxnRequest {
     fn forbid_forwarding(&mut self) {

@@ -5,8 +5,8 @@ use proto::kv::{ErrorKind, KeyValue, RequestContext, ResponseHeader};
 use server_core::command::{Command, LogCommand, Outcome, OutcomeKind, Versioned};
 use server_core::types::LogIndex;
 
-use crate::driver::{Answered, Ask};
 use super::{Refusal, ReplyContext, check, mismatched};
+use crate::driver::{Answered, Ask};
 
 /// The result of a command that was applied.
 pub(super) struct Applied {

@@ -8,10 +8,10 @@ use std::task::{Context, Waker};
 use proto::client::{PipelineCut, PipelineSink};
 use proto::kv::pipelined_response::Response;
 
-use crate::driver::{AnswerSink, Answered, NodeError};
 use super::super::answers::{size_of_answer, size_of_response};
 use super::super::refusal::{Access, Refusal};
 use super::super::unread::{Account, Charge};
+use crate::driver::{AnswerSink, Answered, NodeError};
 
 /// The answer to a request of the stream.
 #[derive(Debug)]

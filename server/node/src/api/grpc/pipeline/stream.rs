@@ -12,10 +12,10 @@ use tokio::time::{Interval, MissedTickBehavior};
 use tokio_stream::Stream;
 use tonic::{Status, Streaming};
 
-use crate::security::Caller;
 use super::super::router::{Api, PAUSE};
 use super::super::unread::Account;
 use super::work::Work;
+use crate::security::Caller;
 
 /// Frames that are read before replies are sent again.
 const FRAMES_AT_ONCE: usize = 16;

@@ -15,10 +15,6 @@ use proto::kv::{
 use server_core::shard::Shards;
 use server_core::types::GroupId;
 
-use crate::driver::AnswerSink;
-use crate::layers::Forwarded;
-use crate::metrics::Refused;
-use crate::security::Caller;
 use super::super::admission::Admitted;
 use super::super::large_requests::{Overload, Ticket};
 use super::super::operation;
@@ -27,6 +23,10 @@ use super::super::router::{Api, RetryBudget, Route};
 use super::super::unread::{Account, Charge};
 use super::flight::{Flight, FlightState, Flights};
 use super::replies::{Arrival, Arrived, Replies};
+use crate::driver::AnswerSink;
+use crate::layers::Forwarded;
+use crate::metrics::Refused;
+use crate::security::Caller;
 
 /// Size at which a frame of replies is closed. The last reply may exceed it.
 const FRAME_BYTES: usize = 1 << 20;

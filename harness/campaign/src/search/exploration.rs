@@ -1,0 +1,59 @@
+//! Searches simulated clusters of the store, on one core beside the runs.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use parking_lot::Mutex;
+use runner::failure::Signature;
+
+use super::source::{Explored, Hunt};
+
+/// The work of the thread that searches the store's replicas.
+pub struct Exploration<'a> {
+    pub seed: u64,
+    /// The name of a planted bug.
+    pub bug: Option<String>,
+    /// The folder of the search, for the fault plans of violations.
+    pub folder: &'a Path,
+    /// The plans of earlier findings, which run first.
+    pub retries: Vec<PathBuf>,
+    /// The number of violations of each kind so far.
+    pub times: BTreeMap<Signature, u64>,
+    pub has_ended: &'a AtomicBool,
+    pub results: &'a Mutex<Explored>,
+}
+
+/// Set by an executable that links the store.
+pub static EXPLORER: OnceLock<fn(Exploration<'_>)> = OnceLock::new();
+
+/// Simulates until `runs` returns, first the plans of the search in the folder `origin`.
+pub(super) fn beside(
+    hunt: &mut Hunt<'_>,
+    origin: Option<&Path>,
+    runs: impl FnOnce(&mut Hunt<'_>) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let Some(explore) = EXPLORER.get().filter(|_| hunt.search.plan.explores()) else {
+        return runs(hunt);
+    };
+    let origin = origin.filter(|_| hunt.state.explored == 0 && hunt.is_for_this_shard(0));
+    let (has_ended, results) = (AtomicBool::new(false), hunt.explored.clone());
+    let findings = hunt.state.evaluate().findings;
+    let exploration = Exploration {
+        // A continued search must not make the same runs again.
+        seed: hunt.state.seed.wrapping_add(hunt.state.explored_ever()),
+        bug: hunt.state.bug.clone(),
+        folder: hunt.folder,
+        retries: origin.map(super::archive::plans).unwrap_or_default(),
+        times: findings.iter().map(|it| (it.signature().clone(), it.run_count())).collect(),
+        has_ended: &has_ended,
+        results: &results,
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| explore(exploration));
+        let made = runs(hunt);
+        has_ended.store(true, Ordering::Relaxed);
+        made
+    })
+}

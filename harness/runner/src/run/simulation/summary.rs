@@ -1,0 +1,89 @@
+//! The facts about a world that its summary and its report show.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use report::words;
+use tracer::Outcome;
+
+use crate::failure::{RECOVERY, START, is_history_check};
+
+/// Calls that every C library tries, and does without.
+const HARMLESS: [&str; 1] = ["rseq"];
+/// Calls that only make a program faster. The world refuses them as a kernel without the feature
+/// does, and programs then take their ordinary path.
+const OPTIMISATIONS: [&str; 4] = ["SO_ZEROCOPY", "TCP_ULP", "UDP segmentation", "MSG_FASTOPEN"];
+/// Features that most programs only probe for, as Node.js does for io_uring. A program that requires
+/// one may crash or stop serving, but the clean error is no excuse for a wrong answer.
+const USUALLY_OPTIONAL: [&str; 7] = [
+    "io_uring_setup",
+    "openat2",
+    "futex_waitv",
+    "perf_event_open",
+    "userfaultfd",
+    "timestamps of packets",
+    "a copy by the kernel",
+];
+/// Most places that are named as read-only.
+const PLACES_MAX: usize = 8;
+
+/// One sentence for each fact.
+pub(super) fn sentences(outcome: &Outcome) -> Vec<String> {
+    let processors = words::counted(outcome.processors, "processor");
+    let mut sentences = vec![format!("simulated; programs saw {processors}")];
+    sentences.extend(limits(outcome));
+    sentences
+}
+
+/// The calls that Linux would have performed, each with its program.
+pub(super) fn refused_calls(outcome: &Outcome) -> BTreeSet<String> {
+    let refused = outcome.refused.iter().filter(|refused| !HARMLESS.contains(&&*refused.call));
+    refused.map(|refused| format!("{} of {}", refused.call, refused.program)).collect()
+}
+
+/// Whether an entry of [`refused_calls`] can make a correct system fail this check.
+pub(super) fn may_cause(call: &str, check: &str) -> bool {
+    let is_among = |names: &[&str]| names.iter().any(|name| call.starts_with(name));
+    let is_anomaly = is_history_check(check) && ![START, RECOVERY].contains(&check);
+    !(is_among(&OPTIMISATIONS) || is_among(&USUALLY_OPTIONAL) && is_anomaly)
+}
+
+/// The limits of the world that its programs have met, or may have.
+pub(super) fn limits(outcome: &Outcome) -> Vec<String> {
+    let mut calls: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for refused in outcome.refused.iter().filter(|refused| !HARMLESS.contains(&&*refused.call)) {
+        let times = words::counted(refused.count, "time");
+        calls.entry(&refused.program).or_default().push(format!("{} ({times})", refused.call));
+    }
+    let refusal = |(program, calls): (&str, Vec<String>)| {
+        format!("unsupported system calls of {program}: {}", words::list(&calls))
+    };
+    let mut sentences: Vec<String> = calls.into_iter().map(refusal).collect();
+    if !outcome.read_only.is_empty() {
+        let mut places = outcome.read_only.clone();
+        if places.len() > PLACES_MAX {
+            let others = places.split_off(PLACES_MAX - 1).len();
+            places.push(format!("{others} others"));
+        }
+        let places = words::list(&places);
+        sentences.push(format!(
+            "read-only in the simulation, because no overlay file system could be mounted: \
+             {places}"
+        ));
+    }
+    sentences
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::failure::CRASH;
+
+    #[test]
+    fn a_refusal_excuses_only_the_failures_that_it_can_cause() {
+        let excused =
+            |call| ["linearizable", CRASH, RECOVERY, START].map(|check| may_cause(call, check));
+        assert_eq!(excused("SO_ZEROCOPY of server"), [false; 4]);
+        assert_eq!(excused("io_uring_setup of node"), [false, true, true, true]);
+        assert_eq!(excused("multicast of java"), [true; 4]);
+    }
+}
