@@ -4,12 +4,14 @@
 CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$HOME/.cache/breakwater-target}"
 # .ci/setup installs programs from PyPI and conda-forge here.
 BREAKWATER_TOOLS="${BREAKWATER_TOOLS:-$HOME/.cache/breakwater-tools}"
+# The cache of incremental builds slows a single build down.
+CARGO_INCREMENTAL="${CARGO_INCREMENTAL:-0}"
 # A skipped test is a failure.
 BREAKWATER_NO_SKIP=1
 if ! command -v cargo >/dev/null 2>&1; then
     PATH="${CARGO_HOME:-$HOME/.cargo}/bin:$PATH"
 fi
-export CARGO_TARGET_DIR BREAKWATER_TOOLS BREAKWATER_NO_SKIP PATH
+export CARGO_TARGET_DIR CARGO_INCREMENTAL BREAKWATER_TOOLS BREAKWATER_NO_SKIP PATH
 
 # RocksDB is compiled again if the path of its compiler script changes. So the script of the checkout
 # that filled the target folder stays in use while it equals ours.

@@ -6,7 +6,7 @@ use std::{env, fs};
 
 use toml::Value;
 
-/// The files in `adapter_files/` in the order of `list systems`, each with the cargo feature that its
+/// The files in `adapters/` in the order of `list systems`, each with the cargo feature that its
 /// protocol needs.
 const BUILT_IN: &[(&str, Option<&str>)] = &[
     ("store", Some("store")),
@@ -30,7 +30,6 @@ fn main() -> Result<(), Box<dyn Error>> {
     let mut texts = Vec::new();
     let mut entries = Vec::new();
     let mut missing = Vec::new();
-    let mut upgradable = Vec::new();
     for &(name, feature) in BUILT_IN {
         let path = format!("adapters/{name}.toml");
         let text = fs::read_to_string(&path).map_err(|error| format!("{path}: {error}"))?;
@@ -40,9 +39,6 @@ fn main() -> Result<(), Box<dyn Error>> {
         if let Some(feature) = feature.filter(|feature| !is_enabled(feature)) {
             missing.extend(is_third_party.then_some((name, feature)));
             continue;
-        }
-        if is_third_party && field(&file, "upgrade.program").is_some() {
-            upgradable.push((name, string(&file, "upgrade.program").to_owned()));
         }
         entries.push(entry(name, &text, &file));
         texts.push((name, text));
@@ -56,7 +52,6 @@ fn main() -> Result<(), Box<dyn Error>> {
     write("systems.rs", format!("&[{}]", entries.join(",\n")))?;
     write("texts.rs", format!("&{texts:?}"))?;
     write("missing.rs", format!("&{missing:?}"))?;
-    write("upgradable.rs", format!("&{upgradable:?}"))?;
     Ok(())
 }
 

@@ -87,7 +87,7 @@ pub fn can_have(kind: &FaultKind, services: &[Service]) -> bool {
 }
 
 /// Splits a variant such as `leader, in db` into its plain form and its service.
-pub fn split_service(variant: &str) -> (&str, Option<&str>) {
+pub(crate) fn split_service(variant: &str) -> (&str, Option<&str>) {
     let split = variant
         .rsplit_once(IN)
         .filter(|(_, service)| !service.contains([' ', ':']) && !variant.contains(':'));
@@ -95,7 +95,7 @@ pub fn split_service(variant: &str) -> (&str, Option<&str>) {
 }
 
 /// The same variant for one service, if one is given.
-pub fn with_service(variant: &str, service: Option<&str>) -> String {
+pub(crate) fn with_service(variant: &str, service: Option<&str>) -> String {
     service.map_or_else(|| variant.to_owned(), |service| format!("{variant}{IN}{service}"))
 }
 

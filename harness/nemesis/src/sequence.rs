@@ -198,12 +198,8 @@ impl Sequence {
 
     /// Ends the wait for the events of earlier episodes. Begins the next one if the cluster has
     /// recovered from all faults, and skips it otherwise.
-    pub fn decide_next_episode(&self) {
-        self.decide_postponed_episode(Duration::ZERO);
-    }
-
-    /// The same for an episode that is due `delay` after its planned start.
-    pub fn decide_postponed_episode(&self, delay: Duration) {
+    /// The episode is due `delay` after its planned start.
+    pub fn decide_next_episode(&self, delay: Duration) {
         let mut state = self.state.lock();
         let is_ready = self.give_up_events(&mut state) && self.has_recovered(&state);
         let further = delay.saturating_sub(state.delays.last().copied().unwrap_or_default());

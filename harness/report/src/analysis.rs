@@ -320,7 +320,7 @@ impl Results {
     }
 
     /// Number of faults with this outcome.
-    pub fn fault_count(&self, outcome: FaultOutcome) -> u64 {
+    pub(crate) fn fault_count(&self, outcome: FaultOutcome) -> u64 {
         self.faults
             .iter()
             .map(|counts| match outcome {

@@ -214,7 +214,7 @@ impl Tally {
     }
 
     /// Whether more pieces are undecided, or could not be made, than this work may have.
-    pub fn lacks_verdicts(&self) -> bool {
+    pub(crate) fn lacks_verdicts(&self) -> bool {
         let without = self.count(Exit::Unknown).saturating_add(self.count(Exit::HarnessFailure));
         without > if self.is_search { self.total() / SEARCH_TOLERANCE } else { 0 }
     }

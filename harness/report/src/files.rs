@@ -73,18 +73,6 @@ pub fn write_run(folder: &Path, run: &RunInfo) -> Result<(), WriteError> {
 /// Writes `results.json`, `latency.hlog`, `junit.xml` and `report.html`. Returns the report's path.
 ///
 /// The report links the node logs that are already in the folder, under `nodes/`.
-pub fn write_results(
-    folder: &Path,
-    run: &RunInfo,
-    facts: &RunFacts,
-    results: &Results,
-    events: &[Event],
-    faults: &[FaultRecord],
-) -> Result<PathBuf, WriteError> {
-    write_judged(folder, &Judged::again(folder, Recording { run, facts, events, faults }, results))
-}
-
-/// The same for a run whose metrics are at hand.
 pub fn write_judged(folder: &Path, judged: &Judged<'_>) -> Result<PathBuf, WriteError> {
     let Judged { results, recording: Recording { run, facts, faults, .. }, measurement, .. } =
         judged;
@@ -196,7 +184,8 @@ mod tests {
         write_run(&folder, &run).unwrap();
         fs::create_dir_all(folder.join("nodes/n1")).unwrap();
         fs::write(folder.join("nodes/n1/log"), "").unwrap();
-        let report = write_results(&folder, &run, &facts, &results, &events, &[]).unwrap();
+        let recording = Recording::new(&run, &facts, &events, &[]);
+        let report = write_judged(&folder, &Judged::again(&folder, recording, &results)).unwrap();
         for _ in 0..2 {
             link_latest(root.path(), &folder).unwrap();
         }

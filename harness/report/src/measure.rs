@@ -8,7 +8,7 @@ use workloads::history::EventKind;
 use crate::numbers::{FaultCounts, FaultWindow, FunctionCounts};
 use crate::operations::TimedOperation;
 
-pub fn function_counts(operations: &[TimedOperation<'_>]) -> Vec<FunctionCounts> {
+pub(crate) fn function_counts(operations: &[TimedOperation<'_>]) -> Vec<FunctionCounts> {
     let mut by_function: BTreeMap<&str, FunctionCounts> = BTreeMap::new();
     for operation in operations {
         let f = operation.invocation.f.as_str();
@@ -25,7 +25,7 @@ pub fn function_counts(operations: &[TimedOperation<'_>]) -> Vec<FunctionCounts>
     by_function.into_values().collect()
 }
 
-pub fn fault_counts(faults: &[FaultRecord]) -> Vec<FaultCounts> {
+pub(crate) fn fault_counts(faults: &[FaultRecord]) -> Vec<FaultCounts> {
     let mut by_kind: BTreeMap<&str, FaultCounts> = BTreeMap::new();
     for fault in faults {
         let counts = by_kind

@@ -82,7 +82,7 @@ pub const REMARKS: &str = "remarks";
 pub const LIMITS: &str = "limits";
 
 /// Whether an option has no effect on this system, in a run that was recorded without [`ADAPTER_FILE`].
-pub fn ignores_option(system: &str, option: &str) -> bool {
+pub(crate) fn ignores_option(system: &str, option: &str) -> bool {
     match system {
         "store" => false,
         "etcd" if matches!(option, "setup" | "snapshot_entries") => false,

@@ -66,7 +66,7 @@ pub fn summary(
 }
 
 /// Like [`summary`], and says which disk model a finding needs if the run had power losses.
-pub fn summary_with_faults(
+pub(crate) fn summary_with_faults(
     run: &RunInfo,
     facts: &RunFacts,
     results: &Results,

@@ -65,14 +65,14 @@ use workloads::workload::Interface;
 pub use self::adapter_file::{
     Adapter, AdapterError, AgreementRule, ExternalNodes, FaultCommand, HuntRanges, LogRules,
     LoggedFact, OwnFault, RECORDED_TRANSLATION, VariableHashes, explain_compose_file,
-    from_bounded_toml, read_text, run_options_in, translate_compose_file,
+    from_bounded_toml, read_text, run_options_in,
 };
 pub use self::background_clients::{BackgroundClients, Findings};
 pub use self::command::ClientFailure;
 pub use self::installed::{NotInstalled, program_in, programs_in_use, use_programs};
 pub use self::other_server::OtherServer;
 pub use self::registry::{
-    COMPARED, MISSING_SYSTEMS, SYSTEMS, UPGRADABLE, adapter_file, adapter_file_text, system,
+    COMPARED, MISSING_SYSTEMS, SYSTEMS, adapter_file, adapter_file_text, system,
 };
 pub use self::replica::{MemberList, ReplicaState};
 pub use self::settings::{Setting, Settings, SettingsError};

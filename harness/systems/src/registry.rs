@@ -1,4 +1,4 @@
-//! The built-in systems. Each is a file in `adapter_files/`, from which `build.rs` derives the
+//! The built-in systems. Each is a file in `adapters/`, from which `build.rs` derives the
 //! constants here.
 
 use std::sync::{Arc, OnceLock};
@@ -11,9 +11,6 @@ pub const SYSTEMS: &[SystemEntry] = include!(concat!(env!("OUT_DIR"), "/systems.
 
 /// Systems that are missing in this build, each with the cargo feature that adds it.
 pub const MISSING_SYSTEMS: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/missing.rs"));
-
-/// Systems whose nodes can change their version during a run, each with the name of its program.
-pub const UPGRADABLE: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/upgradable.rs"));
 
 /// The systems that `partial` compares by default, separated by commas.
 pub const COMPARED: &str = "store,etcd,omnipaxos";
@@ -84,7 +81,6 @@ mod tests {
 
     #[test]
     fn derived_constants_have_their_values() {
-        assert_eq!(UPGRADABLE, [("etcd", "etcd"), ("nats", "nats-server")]);
         assert_eq!(system("nats").unwrap().promises, [("set", "set-full")]);
         assert_eq!(MISSING_SYSTEMS.is_empty(), cfg!(feature = "postgres"));
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("adapters");

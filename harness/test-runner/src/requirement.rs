@@ -29,7 +29,6 @@ pub enum Requirement {
     /// ptrace(2), which clock faults in the real world need.
     Clocks,
     /// A simulation. Includes `Namespaces` and `Clocks`.
-    #[serde(rename = "SealedWorld")]
     Simulation,
     Python,
     Etcd,

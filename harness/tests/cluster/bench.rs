@@ -11,8 +11,8 @@ use crate::binary::TestFolder;
 pub(crate) fn tests() -> Vec<Test> {
     vec![
         Test::ci("bench::the_store_alone", &[], the_store_alone).cpu_heavy(),
-        Test::ci("bench::beside_etcd", &[Etcd], beside_etcd).cpu_heavy(),
-        Test::ci("bench::another_server_beside_the_store", &[], another_server_beside_the_store)
+        Test::full("bench::beside_etcd", &[Etcd], beside_etcd).cpu_heavy(),
+        Test::full("bench::another_server_beside_the_store", &[], another_server_beside_the_store)
             .cpu_heavy(),
         Test::quick("bench::without_etcd_there_is_a_hint", &[], without_etcd_there_is_a_hint),
     ]

@@ -9,16 +9,13 @@ use test_runner::Test;
 
 use crate::binary::TestFolder;
 
-/// The bugs of the ci tier.
-const IN_CI: [&str; 2] = ["position-apart", "map-rewritten"];
 /// A change of the store or of the tracer gives a seed another schedule, so several are tried.
 const SEEDS_MAX: u64 = 8;
 
 pub(crate) fn tests() -> Vec<Test> {
     let tests = BUGS.iter().map(|bug| {
         let name = format!("published_bugs::{}_is_shown", bug.name.replace('-', "_"));
-        let in_tier = if IN_CI.contains(&bug.name) { Test::ci } else { Test::full };
-        in_tier(&name, &[Simulation], || is_shown(bug.name))
+        Test::full(&name, &[Simulation], || is_shown(bug.name))
     });
     tests.collect()
 }

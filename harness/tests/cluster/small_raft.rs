@@ -10,7 +10,7 @@ use crate::binary::{Ended, TestFolder};
 const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tools/exam/small-raft");
 
 pub(crate) fn tests() -> Vec<Test> {
-    let test = |name, body: fn()| Test::ci(name, &[Simulation], body);
+    let test = |name, body: fn()| Test::full(name, &[Simulation], body);
     vec![
         test("small_raft::a_hold_ends_at_the_election", a_hold_ends_at_the_election),
         test(

@@ -22,7 +22,7 @@ pub use shards::{
 pub use version::COMMAND_VERSION;
 
 /// Version of the encoding in log entries.
-pub const COMMAND_FORMAT: u32 = 1;
+pub(crate) const COMMAND_FORMAT: u32 = 1;
 
 /// A log entry's data: a command and the session that makes it exactly-once.
 #[derive(Clone, PartialEq, Eq, Hash, Message)]
@@ -266,7 +266,7 @@ pub struct Outcome {
 
 impl Outcome {
     /// The result without the values that were found.
-    pub fn without_findings(self) -> Outcome {
+    pub(crate) fn without_findings(self) -> Outcome {
         Outcome { is_cut: true, previous: None, results: Vec::new(), ..self }
     }
 }

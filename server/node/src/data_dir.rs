@@ -120,7 +120,7 @@ impl DataDir {
 
 impl DataDir {
     /// The shard map, if this node has ever had one.
-    pub fn read_shards(&self) -> Result<Option<ShardMap>, DataDirError> {
+    pub(crate) fn read_shards(&self) -> Result<Option<ShardMap>, DataDirError> {
         let path = self.path.join(SHARDS_FILE);
         let Some(bytes) = read_if_there(&path)? else { return Ok(None) };
         let encoded = checked::decode_bytes(&bytes).map_err(damaged(&path))?;
@@ -131,18 +131,18 @@ impl DataDir {
     }
 
     /// Replaces the shard map. After a crash there is the old one or the new one.
-    pub fn write_shards(&self, map: &ShardMap) -> Result<(), DataDirError> {
+    pub(crate) fn write_shards(&self, map: &ShardMap) -> Result<(), DataDirError> {
         write_file(&self.path, SHARDS_FILE, &checked::encode_bytes(&map.encode_map()))
     }
 
     /// The record of the cluster's founders; none before the first start of this node.
-    pub fn read_founders(&self) -> Result<Option<FoundersRecord>, DataDirError> {
+    pub(crate) fn read_founders(&self) -> Result<Option<FoundersRecord>, DataDirError> {
         read_json(&self.path.join(FOUNDERS_FILE))
     }
 
     /// A function that stores the record, also after this is dropped. After a crash the old record
     /// or the new one is there.
-    pub fn keep_founders(&self) -> Keep {
+    pub(crate) fn keep_founders(&self) -> Keep {
         let directory = self.path.clone();
         let copy = self.log_owner_file();
         Box::new(move |record| {
@@ -153,7 +153,7 @@ impl DataDir {
 }
 
 /// A random incarnation for a new data directory, or for a process without one.
-pub fn new_incarnation() -> u64 {
+pub(crate) fn new_incarnation() -> u64 {
     // The standard library draws the keys of its hashers from the operating system.
     RandomState::new().hash_one(std::process::id()).max(1)
 }

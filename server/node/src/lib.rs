@@ -16,7 +16,7 @@ pub mod driver;
 pub mod error;
 pub mod exit;
 pub mod layers;
-pub mod leader_finder;
+pub(crate) mod leader_finder;
 pub mod listeners;
 pub mod metrics;
 pub mod open;

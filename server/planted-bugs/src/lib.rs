@@ -44,7 +44,8 @@ mod replica;
 #[cfg(all(debug_assertions, feature = "plant"))]
 mod requests;
 
-pub use bug::{BUGS, Bug, RARE_BUGS};
+pub(crate) use bug::RARE_BUGS;
+pub use bug::{BUGS, Bug};
 #[cfg(all(debug_assertions, feature = "plant"))]
 pub use planted::Planted;
 #[cfg(all(debug_assertions, feature = "plant", feature = "store"))]

@@ -12,11 +12,11 @@ use std::fmt;
 
 use clap::{Parser, Subcommand};
 
-pub use ctl::{CtlArgs, EXIT_INDEFINITE, EXIT_NOT_FOUND, perform};
+pub use ctl::{CtlArgs, perform};
 pub use serve::{Peers, ServeArgs, StorageKind, UsageError, run, run_layered};
 
 /// The command succeeded.
-pub const EXIT_OK: i32 = 0;
+pub(crate) const EXIT_OK: i32 = 0;
 /// The server could not start; the request surely had no effect.
 pub const EXIT_FAILURE: i32 = 1;
 /// The command line is invalid.

@@ -22,7 +22,6 @@ pub mod availability;
 mod bank;
 mod bounds;
 mod counter;
-mod doublecheck;
 pub mod evidence;
 mod exercised;
 mod findings;
@@ -55,15 +54,11 @@ mod watch;
 
 pub use anomaly_filter::{AnomalyFilter, check_filtered};
 pub use anomaly_kinds::anomaly_kinds;
-pub use doublecheck::doublecheck_object;
 pub use exercised::{commonest_error, exercised};
 pub use lookalike::explain_lookalikes;
-pub use process_order::check_sequential;
 pub use session::Guarantee;
-pub use staleness::check_staleness;
 pub use table::{
     CHECKERS, CheckFn, CheckOptions, CheckerInfo, Method, checker, final_anomalies, ignores_times,
-    is_final_during_a_run,
 };
 pub use vacuous::doubt_vacuous;
 

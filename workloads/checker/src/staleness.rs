@@ -32,7 +32,7 @@ pub(super) enum Staleness {
 }
 
 /// Finds the staleness bound of each key of the model `M`.
-pub fn check_staleness<M: ObjectModel>(
+pub(crate) fn check_staleness<M: ObjectModel>(
     operations: &[Operation],
     options: &CheckOptions,
     budget: &dyn Budget,

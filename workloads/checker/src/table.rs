@@ -389,7 +389,7 @@ pub fn ignores_times(checker: &CheckerInfo) -> bool {
 
 /// Whether a violation in the history so far stays one, whatever follows. Other properties include
 /// that nothing is lost, which only the end shows.
-pub fn is_final_during_a_run(checker: &CheckerInfo) -> bool {
+pub(crate) fn is_final_during_a_run(checker: &CheckerInfo) -> bool {
     const AT_THE_END: &[&str] = &[
         "set-full",
         "total-queue",

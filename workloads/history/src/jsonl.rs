@@ -58,7 +58,7 @@ impl<R: BufRead> JsonlReader<R> {
     }
 
     /// Number of the last line, if it was truncated and therefore left out.
-    pub fn truncated_line(&self) -> Option<u64> {
+    pub(crate) fn truncated_line(&self) -> Option<u64> {
         self.truncated
     }
 

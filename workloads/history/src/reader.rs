@@ -188,7 +188,7 @@ impl<'a> EventReader<'a> {
     }
 
     /// Number of events so far that name no process, and count as those of process 0.
-    pub fn without_process(&self) -> u64 {
+    pub(crate) fn without_process(&self) -> u64 {
         match &self.reader {
             AnyReader::Edn(reader) => reader.without_process,
             _ => 0,

@@ -20,7 +20,7 @@ const MIX_STREAM: u64 = 1;
 
 /// Reads, writes and cas, with values that are never repeated.
 #[derive(Debug)]
-pub struct HotKeyGenerator {
+pub(crate) struct HotKeyGenerator {
     concurrency: usize,
     hot: u64,
     operations: u64,
@@ -41,7 +41,7 @@ fn cold(number: u64) -> Value {
 
 impl HotKeyGenerator {
     /// A generator.
-    pub fn new(options: &GeneratorOptions) -> Self {
+    pub(crate) fn new(options: &GeneratorOptions) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(options.seed);
         rng.set_stream(MIX_STREAM);
         Self {

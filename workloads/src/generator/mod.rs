@@ -3,7 +3,7 @@
 pub mod bank;
 pub mod counter;
 pub mod elements;
-pub mod hot_key;
+pub(crate) mod hot_key;
 mod key_groups;
 pub mod lock;
 pub mod log;

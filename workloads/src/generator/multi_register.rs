@@ -9,7 +9,7 @@ use super::key_groups::KeyGroups;
 use super::{Generator, GeneratorOptions, Invocation};
 
 /// Clients that share a key.
-pub const CLIENTS_PER_KEY: usize = 5;
+pub(crate) const CLIENTS_PER_KEY: usize = 5;
 
 /// Number of registers of a key.
 const REGISTERS: u64 = 6;

@@ -8,7 +8,7 @@ use super::key_groups::KeyGroups;
 use super::{Generator, GeneratorOptions, Invocation};
 
 /// Clients that share a key, if there are enough. With fewer, operations would hardly overlap.
-pub const CLIENTS_PER_KEY: usize = 5;
+pub(crate) const CLIENTS_PER_KEY: usize = 5;
 
 /// Percentage of reads, of writes, and of deletes if there are any; the remaining operations are
 /// cas.
@@ -62,18 +62,18 @@ impl RegisterGenerator {
     }
 
     /// A generator of reads, writes, cas and deletes.
-    pub fn with_deletes(options: &GeneratorOptions) -> Self {
+    pub(crate) fn with_deletes(options: &GeneratorOptions) -> Self {
         Self::of(Kind::Deletes, options)
     }
 
     /// A generator of reads and writes.
-    pub fn without_cas(options: &GeneratorOptions) -> Self {
+    pub(crate) fn without_cas(options: &GeneratorOptions) -> Self {
         Self::of(Kind::NoCas, options)
     }
 
     /// A generator of reads, writes and cas with only a few values. A cas expects any of them,
     /// whether or not it was seen.
-    pub fn few_values(options: &GeneratorOptions) -> Self {
+    pub(crate) fn few_values(options: &GeneratorOptions) -> Self {
         Self::of(Kind::FewValues, options)
     }
 

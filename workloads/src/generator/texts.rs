@@ -8,7 +8,7 @@ use super::key_groups::KeyGroups;
 use super::{Generator, GeneratorOptions, Invocation};
 
 /// Clients that share a text.
-pub const CLIENTS_PER_KEY: usize = 5;
+pub(crate) const CLIENTS_PER_KEY: usize = 5;
 
 /// Percentage of reads (half of them are scans), of appends, and of writes; the remaining
 /// operations delete.

@@ -4,7 +4,7 @@ use super::{Expectation, Interface, Workload};
 use crate::generator::register::{CLIENTS_PER_KEY, RegisterGenerator};
 
 /// Reads, writes and compare-and-sets with five values, without regard to earlier results.
-pub const CAS_REGISTER: Workload = Workload {
+pub(crate) const CAS_REGISTER: Workload = Workload {
     name: "cas-register",
     about: "Clients read, write and compare-and-set single keys with five values only, so that \
             values come again, and expect values that they have not read, also of keys that do \

@@ -4,7 +4,7 @@ use super::{Expectation, Interface, Workload};
 use crate::generator::counter::CounterGenerator;
 
 /// Adds to counters, and reads them.
-pub const COUNTER: Workload = Workload {
+pub(crate) const COUNTER: Workload = Workload {
     name: "counter",
     about: "Clients add to counters and read them. A read must show at least what was surely added \
             before it, and at most what may have been. Finds increments that are lost or applied \

@@ -4,7 +4,7 @@ use super::{Expectation, Interface, Workload};
 use crate::generator::hot_key::HotKeyGenerator;
 
 /// Nearly all operations on one key.
-pub const HOT_KEY: Workload = Workload {
+pub(crate) const HOT_KEY: Workload = Workload {
     name: "hot-key",
     about: "As register, but nine of ten operations of all clients are on one key, for thousands \
             of operations, and the rest on twenty others. Every key must behave as one register. \

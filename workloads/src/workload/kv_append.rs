@@ -4,7 +4,7 @@ use super::{Expectation, Interface, Workload};
 use crate::generator::texts::{CLIENTS_PER_KEY, TextsGenerator};
 
 /// Texts that are set, appended to, deleted, and read by get and scan.
-pub const KV_APPEND: Workload = Workload {
+pub(crate) const KV_APPEND: Workload = Workload {
     name: "kv-append",
     about: "Clients set a key to a text, append to it, delete it, and read it with a get or with \
             a scan. Every piece of text is used once, so that a read shows which appends it has \

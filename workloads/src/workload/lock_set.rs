@@ -4,7 +4,7 @@ use super::{Expectation, Interface, Workload};
 use crate::generator::elements::ElementsGenerator;
 
 /// Sets that are changed under a lock: read, then written back with one more element.
-pub const LOCK_SET: Workload = Workload {
+pub(crate) const LOCK_SET: Workload = Workload {
     name: "lock-set",
     about: "As set-full, but a client takes a lock, reads the set, writes it back with one more \
             element, without a condition, and releases the lock. If two clients ever do so at the \

@@ -4,7 +4,7 @@ use super::{Expectation, Interface, Workload};
 use crate::generator::long_fork::LongForkGenerator;
 
 /// Single writes, and reads of whole groups of keys.
-pub const LONG_FORK: Workload = Workload {
+pub(crate) const LONG_FORK: Workload = Workload {
     name: "long-fork",
     about: "Each key is written once, and transactions read whole groups of keys. If one reader \
             saw the first of two writes only, and another one the second only, the state has \

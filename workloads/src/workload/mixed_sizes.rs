@@ -4,7 +4,7 @@ use super::{Expectation, Interface, Workload};
 use crate::generator::register::{CLIENTS_PER_KEY, RegisterGenerator};
 
 /// Registers with values from one byte to 128 KiB.
-pub const MIXED_SIZES: Workload = Workload {
+pub(crate) const MIXED_SIZES: Workload = Workload {
     name: "mixed-sizes",
     about: "As register, but values are of very different sizes, from one byte to 128 KiB, and \
             every byte of a value is compared when it is read. Finds values that are cut, mixed \

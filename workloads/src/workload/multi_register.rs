@@ -4,7 +4,7 @@ use super::{Expectation, Interface, Workload};
 use crate::generator::multi_register::{CLIENTS_PER_KEY, MultiRegisterGenerator};
 
 /// Transactions on the registers of one key.
-pub const MULTI_REGISTER: Workload = Workload {
+pub(crate) const MULTI_REGISTER: Workload = Workload {
     name: "multi-register",
     about: "Each key has six registers. Transactions read some of them, write some, or read some \
             and write others, up to all six at once, with values that never repeat. All \

@@ -4,7 +4,7 @@ use super::{Expectation, Interface, Workload};
 use crate::generator::sequential::SequentialGenerator;
 
 /// Subkeys that are written in sequence, and read in reverse order.
-pub const SEQUENTIAL: Workload = Workload {
+pub(crate) const SEQUENTIAL: Workload = Workload {
     name: "sequential",
     about: "A client writes five subkeys one after the other, and other clients read them in the \
             opposite order. A client that finds one must find all that were written before it, \

@@ -4,7 +4,7 @@ use super::{Expectation, Interface, Workload};
 use crate::generator::elements::ElementsGenerator;
 
 /// Sets that are stored as one value each, and read as a whole.
-pub const SET_FULL: Workload = Workload {
+pub(crate) const SET_FULL: Workload = Workload {
     name: "set-full",
     about: "As set, but a whole set is one value, to which elements are added by \
             compare-and-set, so that values grow. Finds compare-and-sets that take a changed \

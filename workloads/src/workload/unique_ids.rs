@@ -4,7 +4,7 @@ use super::{Expectation, Interface, Workload};
 use crate::generator::unique_ids::UniqueIdsGenerator;
 
 /// Requests unique numbers.
-pub const UNIQUE_IDS: Workload = Workload {
+pub(crate) const UNIQUE_IDS: Workload = Workload {
     name: "unique-ids",
     about: "Clients ask for numbers, and no number may be given twice. Finds histories that \
             forked: two leaders that continue from the same number, or a node that forgot the \

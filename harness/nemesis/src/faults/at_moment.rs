@@ -110,7 +110,7 @@ pub fn trigger(kind: &FaultKind, variant: &str, nodes: u16) -> Result<Trigger, S
 }
 
 /// The fault of a kind at the event that `variant` names; none if [`trigger`] fails.
-pub fn at_moment(kind: &FaultKind, variant: &str, nodes: u16) -> Option<Arc<dyn Fault>> {
+pub(crate) fn at_moment(kind: &FaultKind, variant: &str, nodes: u16) -> Option<Arc<dyn Fault>> {
     Some(Arc::new(AtEvent(trigger(kind, variant, nodes).ok()?)))
 }
 

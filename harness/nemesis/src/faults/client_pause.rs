@@ -14,7 +14,7 @@ use crate::pausable::{Observed, PausableClient};
 use crate::record::FaultRecord;
 
 /// Paused clients.
-pub const CLIENT_PAUSE: FaultKind = FaultKind {
+pub(crate) const CLIENT_PAUSE: FaultKind = FaultKind {
     name: "client-pause",
     about: "Stops clients in the middle of their operations, as a garbage collector does, and \
             continues them as if no time had passed. Finds locks and leases that no longer protect \

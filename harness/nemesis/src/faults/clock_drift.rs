@@ -8,7 +8,7 @@ use super::on_clocks::{ClockMotion, on_clocks};
 use crate::fault::{FaultKind, Requirement};
 
 /// Wall clocks with a wrong rate.
-pub const CLOCK_DRIFT: FaultKind = FaultKind {
+pub(crate) const CLOCK_DRIFT: FaultKind = FaultKind {
     name: "clock-drift",
     about: "Makes the wall clocks of some nodes run up to twice as fast or half as fast, and \
             corrects them when the fault heals. Finds durations that are measured on the wall \

@@ -9,7 +9,7 @@ use super::on_clocks::{ClockMotion, MILLISECOND, SECOND, on_clocks};
 use crate::fault::{FaultKind, Requirement};
 
 /// Steps of the wall clock.
-pub const CLOCK_JUMP: FaultKind = FaultKind {
+pub(crate) const CLOCK_JUMP: FaultKind = FaultKind {
     name: "clock-jump",
     about: "Sets the wall clocks of some nodes forward or backward by 100 ms to 4 h, and back when \
             the fault heals. Finds leases and timeouts that trust the wall clock.",

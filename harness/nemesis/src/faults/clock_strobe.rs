@@ -8,7 +8,7 @@ use super::on_clocks::{ClockMotion, MILLISECOND, SECOND, on_clocks};
 use crate::fault::{FaultKind, Requirement};
 
 /// Wall clocks that alternate between two times.
-pub const CLOCK_STROBE: FaultKind = FaultKind {
+pub(crate) const CLOCK_STROBE: FaultKind = FaultKind {
     name: "clock-strobe",
     about: "Makes the wall clocks of some nodes alternate between the right time and another one \
             every few milliseconds. Finds negative durations, and orders by timestamp.",

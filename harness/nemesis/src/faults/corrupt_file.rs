@@ -20,7 +20,7 @@ use crate::footprint::Footprint;
 use crate::record::FaultRecord;
 
 /// Damaged or missing files.
-pub const CORRUPT_FILE: FaultKind = FaultKind {
+pub(crate) const CORRUPT_FILE: FaultKind = FaultKind {
     name: "corrupt-file",
     about: "Kills a minority of the nodes, flips a bit in one file of each or cuts off its end, \
             and starts them again; or takes a node's newest bytes, a file or a folder while the \

@@ -5,7 +5,7 @@ use super::selector::Selector;
 use crate::fault::FaultKind;
 
 /// Repeated SIGKILL and start.
-pub const CRASH_LOOP: FaultKind = FaultKind {
+pub(crate) const CRASH_LOOP: FaultKind = FaultKind {
     name: "crash-loop",
     about: "Kills and restarts nodes over and over until the fault heals. Finds defects of \
             interrupted starts, and state that grows with every start.",

@@ -6,7 +6,7 @@ use super::on_disks::{DiskFault, Symptom, on_disks};
 use crate::fault::{FaultKind, Requirement};
 
 /// Writes or fsyncs that fail.
-pub const DISK_ERROR: FaultKind = FaultKind {
+pub(crate) const DISK_ERROR: FaultKind = FaultKind {
     name: "disk-error",
     about: "Makes a third of the writes, or of the fsyncs, of some nodes fail with EIO. A node \
             that exits is restarted when the disk works again.",

@@ -6,7 +6,7 @@ use super::on_disks::{DiskFault, Symptom, on_disks};
 use crate::fault::{FaultKind, Requirement};
 
 /// No space left on the disk.
-pub const DISK_FULL: FaultKind = FaultKind {
+pub(crate) const DISK_FULL: FaultKind = FaultKind {
     name: "disk-full",
     about: "Fills the disks of some nodes for a while: new files and longer files fail with \
             ENOSPC. A node that exits is restarted when there is free space again.",

@@ -21,7 +21,7 @@ use crate::record::FaultRecord;
 const PHASE_MS: std::ops::Range<u64> = 100..1_200;
 
 /// A partition that comes and goes.
-pub const FLAPPING: FaultKind = FaultKind {
+pub(crate) const FLAPPING: FaultKind = FaultKind {
     name: "flapping",
     about: "Cuts and restores the same links every tenth of a second to a second, like a loose \
             cable. Finds defects that show only at the moment when links come back.",

@@ -32,7 +32,7 @@ use crate::record::FaultRecord;
 const FALLS_BEHIND: Duration = Duration::from_millis(700);
 
 /// Partitions in which some nodes reach each other through a third node only.
-pub const PARTIAL: FaultKind = FaultKind {
+pub(crate) const PARTIAL: FaultKind = FaultKind {
     name: "partial",
     about: "Partial partitions in which some nodes reach each other only through a third one: a \
             hub, a hub with an old log, or a chain. Finds endless elections, and leaders whose \

@@ -8,7 +8,7 @@ use crate::context::FaultContext;
 use crate::fault::FaultKind;
 
 /// SIGSTOP, followed by SIGKILL instead of SIGCONT.
-pub const PAUSE_KILL: FaultKind = FaultKind {
+pub(crate) const PAUSE_KILL: FaultKind = FaultKind {
     name: "pause-kill",
     about: "Stops nodes with SIGSTOP, kills them while they are stopped, and starts them again. \
             Finds nodes that come back with the beliefs of an old term.",

@@ -24,7 +24,7 @@ With --keep-quorum: at most a minority. Needs --storage rocksdb.",
 };
 
 /// SIGTERM and start of all nodes in turn.
-pub const ROLLING_RESTART: FaultKind = FaultKind {
+pub(crate) const ROLLING_RESTART: FaultKind = FaultKind {
     name: "rolling-restart",
     about: "Restarts all nodes in turn with SIGTERM, each when the previous one answers again, as \
             in an upgrade. Finds state that exists only in the memory of the processes.",

@@ -17,7 +17,7 @@ pub fn names_same(variant: &str) -> bool {
 }
 
 /// The timed fault of a kind with this variant; none unless it hits the node of the step before.
-pub fn on_same_node(
+pub(crate) fn on_same_node(
     kind: &FaultKind,
     variant: &str,
     cluster: ClusterShape,

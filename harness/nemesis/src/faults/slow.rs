@@ -17,7 +17,7 @@ use crate::footprint::Footprint;
 use crate::record::FaultRecord;
 
 /// SIGSTOP and SIGCONT in quick alternation.
-pub const SLOW: FaultKind = FaultKind {
+pub(crate) const SLOW: FaultKind = FaultKind {
     name: "slow",
     about: "Stops and continues nodes in quick alternation, so that they run a tenth or half of \
             the time. Finds code that expects a node to be either healthy or dead.",

@@ -8,7 +8,7 @@ use super::on_disks::{DiskFault, Symptom, on_disks};
 use crate::fault::{FaultKind, Requirement};
 
 /// Fsyncs that take long.
-pub const SLOW_DISK: FaultKind = FaultKind {
+pub(crate) const SLOW_DISK: FaultKind = FaultKind {
     name: "slow-disk",
     about: "Makes every fsync of some nodes take 50 to 500 ms. Finds heartbeats, elections and \
             reads that wait for the disk although they need not.",

@@ -6,7 +6,7 @@ use super::on_disks::{DiskFault, Symptom, on_disks};
 use crate::fault::{FaultKind, Requirement};
 
 /// Fsyncs that do not end.
-pub const STUCK_DISK: FaultKind = FaultKind {
+pub(crate) const STUCK_DISK: FaultKind = FaultKind {
     name: "stuck-disk",
     about: "Makes every fsync of some nodes hang until the fault heals. Finds nodes that keep \
             leading although they cannot write.",

@@ -21,7 +21,7 @@ use crate::record::FaultRecord;
 const STEP_MS: std::ops::Range<u64> = 150..600;
 
 /// FoundationDB's swizzle-clog.
-pub const SWIZZLE: FaultKind = FaultKind {
+pub(crate) const SWIZZLE: FaultKind = FaultKind {
     name: "swizzle",
     about: "Cuts off a random set of nodes one by one, and reconnects them in another order \
             (FoundationDB's swizzle-clog). Finds recoveries that depend on the order in which \

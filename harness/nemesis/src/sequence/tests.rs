@@ -44,7 +44,7 @@ fn an_episode_begins_only_after_a_confirmed_recovery() {
     let plan = [1000, 2000, 3000, 4000].map(|start| step(start, start + 100, "kill one"));
     let sequence = Sequence::in_episodes(&plan, None);
     let begins = |index: usize| {
-        sequence.decide_next_episode();
+        sequence.decide_next_episode(Duration::ZERO);
         sequence.wait_for_permission(index).is_ok()
     };
     assert!(begins(0));

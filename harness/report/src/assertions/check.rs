@@ -55,7 +55,7 @@ impl Assertions {
 
     /// A sentence for a run without an evaluation, whose programs declared assertions or left their
     /// files empty or unfinished.
-    pub fn unevaluated(&self) -> Option<String> {
+    pub(crate) fn unevaluated(&self) -> Option<String> {
         if self.has_evaluations() {
             return None;
         }

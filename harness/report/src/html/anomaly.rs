@@ -21,7 +21,7 @@ const TOP: f64 = 12.0;
 const CHARACTER: f64 = 7.9;
 
 /// The drawing of the cycle, or of the operations. `position` tells several drawings on a page apart.
-pub(super) fn metric(
+pub(super) fn figure(
     anomaly: &Anomaly,
     faults: &[FaultWindow],
     position: usize,

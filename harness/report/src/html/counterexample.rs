@@ -25,7 +25,7 @@ pub(super) fn table(counterexample: &Counterexample) -> Markup {
 }
 
 /// The drawing of the operations. `position` tells several drawings on a page apart.
-pub(super) fn metric(
+pub(super) fn figure(
     counterexample: &Counterexample,
     faults: &[FaultWindow],
     position: usize,

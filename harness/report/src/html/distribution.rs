@@ -46,7 +46,7 @@ impl Distribution<'_> {
 }
 
 /// Both metrics, side by side, for these rows.
-pub(super) fn metrics(
+pub(super) fn figures(
     measurement: &Measurement<'_>,
     rows: &[&Row],
     faults: &[FaultWindow],
@@ -69,11 +69,11 @@ pub(super) fn metrics(
     let height = HEIGHT_MIN.max(HISTOGRAM_HEIGHT_MIN * all.len() as f64);
     html! {
         div.columns {
-            metric #histogram {
+            figure #histogram {
                 figcaption { "Latency histogram of each phase, and the share that failed or timed out" }
                 @for size in [Size::Half, Size::Narrow] { (histograms(&all, scale, size, height)) }
             }
-            metric #percentiles {
+            figure #percentiles {
                 figcaption { "Latency percentiles of each phase, up to the highest that its number of \
                      operations supports" }
                 (curves(&all, scale, Size::Half, height - 30.0))

@@ -23,7 +23,7 @@ pub(crate) fn section(input: &ReportInput<'_>) -> Markup {
     // Nodes are stopped right after the last operation.
     let last = input.lines.iter().map(|line| line.time).max().unwrap_or(end);
     let to = last.clamp(end, end + end.saturating_sub(from) / STOPPING_SHARE);
-    let body = html! { (roles::metric(input, from, to)) (log_lines(input, from, to)) };
+    let body = html! { (roles::figure(input, from, to)) (log_lines(input, from, to)) };
     html! { @if !body.0.is_empty() { section #logs { h2 { "Roles and logs of the nodes" } (body) } } }
 }
 

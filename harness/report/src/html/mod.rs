@@ -75,9 +75,9 @@ pub use recorded_faults::RecordedFaults;
 pub fn picture(check: &Check, faults: &[FaultWindow]) -> Markup {
     let check = crate::shown::check(check);
     let of_anomaly =
-        check.anomalies.first().map(|first| anomaly::metric(first, faults, 0, plot::Size::Wide));
+        check.anomalies.first().map(|first| anomaly::figure(first, faults, 0, plot::Size::Wide));
     let example = check.counterexamples.iter().find(|example| !example.operations.is_empty());
-    let of_example = || Some(counterexample::metric(example?, faults, 0, plot::Size::Wide));
+    let of_example = || Some(counterexample::figure(example?, faults, 0, plot::Size::Wide));
     of_anomaly.or_else(of_example).unwrap_or_default()
 }
 

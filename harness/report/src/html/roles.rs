@@ -55,7 +55,7 @@ pub(super) fn leaders(frame: &Frame, samples: &[RoleSample]) -> Option<Markup> {
 }
 
 /// The figure with all nodes. Empty without samples.
-pub(crate) fn metric(input: &ReportInput<'_>, from: u64, to: u64) -> Markup {
+pub(crate) fn figure(input: &ReportInput<'_>, from: u64, to: u64) -> Markup {
     let samples = &input.facts.roles;
     let nodes: BTreeSet<NodeId> =
         samples.iter().flat_map(|sample| sample.nodes.keys().copied()).collect();

@@ -33,7 +33,7 @@ pub(super) fn latency(input: &ReportInput<'_>, measurement: &Measurement<'_>) ->
     html! {
         section #latency {
             h2 { "Latency and availability" }
-            (distribution::metrics(measurement, &drawn, &input.results.fault_windows))
+            (distribution::figures(measurement, &drawn, &input.results.fault_windows))
             h3 #availability { "By phase" }
             (table(metrics, "Phase", &rows(&is_total)))
             p.note {

@@ -256,8 +256,8 @@ fn every_kind_of_many_faults_is_named_in_every_chart() {
     let page = measured(&reads(1_000, 1), &faults, &fixtures::facts(), load());
     for kind in 0..9 {
         assert!(between(&page, "chart narrow", "</svg>").contains(&format!(">kind{kind} × 5<")));
-        for metric in ["id=\"histogram\"", "id=\"percentiles\""] {
-            assert!(between(&page, metric, "</svg>").contains(&format!(">during kind{kind}<")));
+        for figure in ["id=\"histogram\"", "id=\"percentiles\""] {
+            assert!(between(&page, figure, "</svg>").contains(&format!(">during kind{kind}<")));
         }
     }
     assert!(between(&page, "class=\"rest\"", "Show all 45 rows").contains("id=\"fault-44\""));

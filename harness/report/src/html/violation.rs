@@ -82,11 +82,11 @@ impl<'a> Violation<'a> {
             @match self.proof {
                 Proof::Counterexample(example) => {
                     ol.explanation { @for step in &example.explanation { li { (step) } } }
-                    @if !example.operations.is_empty() { (counterexample::metric(example, faults, self.position, size)) }
+                    @if !example.operations.is_empty() { (counterexample::figure(example, faults, self.position, size)) }
                 },
                 Proof::Anomaly(anomaly) => {
                     ol.explanation { @for step in &anomaly.explanation { li { (prose(step)) } } }
-                    (anomaly::metric(anomaly, faults, self.position, size))
+                    (anomaly::figure(anomaly, faults, self.position, size))
                 },
             }
         }

@@ -92,7 +92,7 @@ impl Metrics {
 
     /// The row of the clients that could be served, in the whole run; none if no fault left a healthy
     /// majority.
-    pub fn at_majority(&self, operations: Operations) -> Option<&Row> {
+    pub(crate) fn at_majority(&self, operations: Operations) -> Option<&Row> {
         self.faults.iter().find(|fault| !fault.has_no_majority)?;
         self.row(&Scope { phase: Phase::All, clients: ClientGroup::Majority, operations })
     }

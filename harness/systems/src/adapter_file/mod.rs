@@ -46,9 +46,8 @@ use workloads::registry;
 use workloads::workload::Workload;
 
 pub use self::agreement_rule::{AgreementRule, LoggedFact};
-pub use self::compose::{
-    RECORDED_TRANSLATION, VariableHashes, explain_compose_file, translate_compose_file,
-};
+pub(crate) use self::compose::translate_compose_file;
+pub use self::compose::{RECORDED_TRANSLATION, VariableHashes, explain_compose_file};
 pub use self::maxima::{from_bounded_toml, read_text};
 use self::mistake::Mistake;
 pub use self::own_fault::OwnFault;

@@ -74,7 +74,7 @@ impl SessionLimits {
     }
 
     /// May a session be expired whose client said at this revision that it lives? 0: it never did.
-    pub fn may_expire(&self, kept: u64) -> bool {
+    pub(crate) fn may_expire(&self, kept: u64) -> bool {
         kept == 0 || kept <= self.silent_since
     }
 }

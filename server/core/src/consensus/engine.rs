@@ -97,7 +97,7 @@ impl Engine {
     }
 
     /// Can a change of the configuration be proposed?
-    pub fn can_change(&self) -> bool {
+    pub(crate) fn can_change(&self) -> bool {
         match self {
             Engine::Raft(raft) => raft.can_change(),
             Engine::Solo(_) => false,
@@ -105,7 +105,7 @@ impl Engine {
     }
 
     /// Appends a change of the configuration; `result` is what it leads to.
-    pub fn propose_change(
+    pub(crate) fn propose_change(
         &mut self,
         change: ConfChangeV2,
         result: &Configuration,
@@ -117,7 +117,7 @@ impl Engine {
     }
 
     /// Can a ReadIndex be asked for?
-    pub fn can_read_index(&self) -> bool {
+    pub(crate) fn can_read_index(&self) -> bool {
         match self {
             Engine::Raft(raft) => raft.can_read_index(),
             Engine::Solo(_) => true,
@@ -125,12 +125,12 @@ impl Engine {
     }
 
     /// Asks for a ReadIndex. The context must never have been used before, by any process.
-    pub fn read_index(&mut self, context: Vec<u8>) {
+    pub(crate) fn read_index(&mut self, context: Vec<u8>) {
         either!(self, it => it.read_index(context));
     }
 
     /// Is there a committed entry that followers may not know to be committed?
-    pub fn has_unannounced_commit(&self) -> bool {
+    pub(crate) fn has_unannounced_commit(&self) -> bool {
         match self {
             Engine::Raft(raft) => raft.has_unannounced_commit(),
             Engine::Solo(_) => false,
@@ -138,7 +138,7 @@ impl Engine {
     }
 
     /// Sends the commit index to the followers.
-    pub fn announce_commit(&mut self) {
+    pub(crate) fn announce_commit(&mut self) {
         match self {
             Engine::Raft(raft) => raft.announce_commit(),
             Engine::Solo(_) => {}
@@ -181,7 +181,11 @@ impl Engine {
     }
 
     /// A snapshot was taken. Returns false if a newer one is known.
-    pub fn snapshot_taken(&mut self, position: LogPosition, configuration: Configuration) -> bool {
+    pub(crate) fn snapshot_taken(
+        &mut self,
+        position: LogPosition,
+        configuration: Configuration,
+    ) -> bool {
         either!(self, it => it.snapshot_taken(position, configuration))
     }
 
@@ -220,7 +224,7 @@ impl Engine {
     }
 
     /// Did a follower need a snapshot that there is not, since the last call?
-    pub fn take_snapshot_wanted(&self) -> bool {
+    pub(crate) fn take_snapshot_wanted(&self) -> bool {
         match self {
             Engine::Raft(raft) => raft.take_snapshot_wanted(),
             Engine::Solo(_) => false,
@@ -242,7 +246,7 @@ impl Engine {
     }
 
     /// The new leader, while leadership is being transferred.
-    pub fn transferee(&self) -> Option<NodeId> {
+    pub(crate) fn transferee(&self) -> Option<NodeId> {
         match self {
             Engine::Raft(raft) => raft.transferee(),
             Engine::Solo(_) => None,
@@ -289,7 +293,7 @@ impl Engine {
     }
 
     /// The last durable entry.
-    pub fn persisted_index(&self) -> LogIndex {
+    pub(crate) fn persisted_index(&self) -> LogIndex {
         match self {
             Engine::Raft(raft) => raft.persisted_index(),
             Engine::Solo(solo) => solo.committed(),
@@ -307,7 +311,7 @@ impl Engine {
     }
 
     /// The entry (or snapshot) by which it came into force.
-    pub fn configuration_index(&self) -> LogIndex {
+    pub(crate) fn configuration_index(&self) -> LogIndex {
         either!(self, it => it.configuration_index())
     }
 
@@ -321,7 +325,7 @@ impl Engine {
     }
 
     /// The voter, other than this replica, that has most of the log, of those that `may` lead.
-    pub fn furthest_voter(&self, may: impl Fn(NodeId) -> bool) -> Option<NodeId> {
+    pub(crate) fn furthest_voter(&self, may: impl Fn(NodeId) -> bool) -> Option<NodeId> {
         match self {
             Engine::Raft(raft) => raft.furthest_voter(may),
             Engine::Solo(_) => None,
@@ -356,7 +360,7 @@ impl Engine {
     }
 
     /// Returns the output since the last call.
-    pub fn take_ready(&mut self) -> EngineReady {
+    pub(crate) fn take_ready(&mut self) -> EngineReady {
         either!(self, it => it.take_ready())
     }
 

@@ -33,7 +33,7 @@ pub struct EngineReady {
 
 impl RaftEngine {
     /// Returns the output since the last call.
-    pub fn take_ready(&mut self) -> EngineReady {
+    pub(crate) fn take_ready(&mut self) -> EngineReady {
         let mut out = EngineReady { persist: self.persistence.take(), ..EngineReady::default() };
         // A snapshot that raft-rs has taken replaces the backlog, and its configurations.
         if self.node.raft.snap().is_none() {
@@ -187,7 +187,7 @@ impl RaftEngine {
     }
 
     /// The voter, other than this replica, that has most of the log, of those that `may` lead.
-    pub fn furthest_voter(&self, may: impl Fn(NodeId) -> bool) -> Option<NodeId> {
+    pub(crate) fn furthest_voter(&self, may: impl Fn(NodeId) -> bool) -> Option<NodeId> {
         let prs = self.node.raft.prs();
         let voters = self.configuration.voters.iter().copied();
         let others = voters.filter(|id| *id != self.node.raft.id && may(NodeId(*id)));

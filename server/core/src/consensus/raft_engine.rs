@@ -274,14 +274,14 @@ impl RaftEngine {
 
     /// Can a change of the configuration be proposed? If not, raft-rs would silently replace it by
     /// an empty entry.
-    pub fn can_change(&self) -> bool {
+    pub(crate) fn can_change(&self) -> bool {
         self.can_read_index()
             && !self.node.raft.has_pending_conf()
             && self.node.raft.lead_transferee.is_none()
     }
 
     /// Appends a change of the configuration; `result` is what it leads to.
-    pub fn propose_change(
+    pub(crate) fn propose_change(
         &mut self,
         change: ConfChangeV2,
         result: &Configuration,
@@ -298,24 +298,24 @@ impl RaftEngine {
 
     /// Can a ReadIndex be requested? Only after the leader has committed an entry of its term (Raft
     /// §8).
-    pub fn can_read_index(&self) -> bool {
+    pub(crate) fn can_read_index(&self) -> bool {
         self.is_leader() && self.node.raft.commit_to_current_term()
     }
 
     /// Asks for a ReadIndex. The context must never have been used before, by any process.
-    pub fn read_index(&mut self, context: Vec<u8>) {
+    pub(crate) fn read_index(&mut self, context: Vec<u8>) {
         self.node.read_index(context);
         self.after_call();
     }
 
     /// Is there a committed entry that followers may not know to be committed?
-    pub fn has_unannounced_commit(&self) -> bool {
+    pub(crate) fn has_unannounced_commit(&self) -> bool {
         self.is_leader() && self.node.raft.raft_log.committed > self.announced
     }
 
     /// Sends the commit index to the followers. While entries are sent, this would double the
     /// messages.
-    pub fn announce_commit(&mut self) {
+    pub(crate) fn announce_commit(&mut self) {
         if self.has_unannounced_commit() {
             self.announced = self.node.raft.raft_log.committed;
             self.node.raft.bcast_append();
@@ -368,7 +368,11 @@ impl RaftEngine {
     }
 
     /// A snapshot was taken. Returns false if a newer one is known.
-    pub fn snapshot_taken(&mut self, position: LogPosition, configuration: Configuration) -> bool {
+    pub(crate) fn snapshot_taken(
+        &mut self,
+        position: LogPosition,
+        configuration: Configuration,
+    ) -> bool {
         self.node.mut_store().snapshot_taken((position, configuration))
     }
 
@@ -418,7 +422,7 @@ impl RaftEngine {
     }
 
     /// Did a follower need a snapshot that there is not, since the last call?
-    pub fn take_snapshot_wanted(&self) -> bool {
+    pub(crate) fn take_snapshot_wanted(&self) -> bool {
         self.node.store().take_snapshot_wanted()
     }
 
@@ -429,7 +433,7 @@ impl RaftEngine {
     }
 
     /// The new leader, while leadership is being transferred.
-    pub fn transferee(&self) -> Option<NodeId> {
+    pub(crate) fn transferee(&self) -> Option<NodeId> {
         self.node.raft.lead_transferee.map(NodeId)
     }
 
@@ -469,7 +473,7 @@ impl RaftEngine {
     }
 
     /// The last durable entry.
-    pub fn persisted_index(&self) -> LogIndex {
+    pub(crate) fn persisted_index(&self) -> LogIndex {
         LogIndex(self.node.raft.raft_log.persisted)
     }
 
@@ -484,7 +488,7 @@ impl RaftEngine {
     }
 
     /// The entry (or snapshot) by which it came into force.
-    pub fn configuration_index(&self) -> LogIndex {
+    pub(crate) fn configuration_index(&self) -> LogIndex {
         self.configuration_index
     }
 

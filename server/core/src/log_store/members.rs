@@ -14,13 +14,13 @@ const MEMBERS: u32 = 104;
 
 /// The recorded members: none if an earlier version wrote the hard state, and empty on a replica
 /// that waits to be added.
-pub fn recorded_members(hard_state: &HardState) -> Option<Vec<NodeId>> {
+pub(crate) fn recorded_members(hard_state: &HardState) -> Option<Vec<NodeId>> {
     let numbers = &hard_state.get_unknown_fields().get(MEMBERS)?.varint;
     Some(numbers.iter().skip(1).copied().map(NodeId).collect())
 }
 
 /// Records the members in a hard state.
-pub fn record_members(hard_state: &mut HardState, members: &[NodeId]) {
+pub(crate) fn record_members(hard_state: &mut HardState, members: &[NodeId]) {
     let fields = hard_state.mut_unknown_fields();
     fields.remove(MEMBERS);
     fields.add_varint(MEMBERS, 0);

@@ -33,7 +33,8 @@ use raft::eraftpb;
 use crate::types::{GroupId, LogIndex, Term};
 
 pub use checksum::{context_with_checksum, fails_checksum};
-pub use members::{OnDamage, record_members, recorded_members};
+pub use members::OnDamage;
+pub(crate) use members::{record_members, recorded_members};
 pub use memory::MemoryLogStore;
 pub use repair::prepare_for_empty_state;
 pub use repair::{Cause, Repair};

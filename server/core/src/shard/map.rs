@@ -11,7 +11,7 @@ use super::placement::{Placement, REPLICAS_MAX, place};
 use super::ring::VNODES;
 
 /// Version of the encoding.
-pub const SHARD_MAP_FORMAT: u32 = 1;
+pub(crate) const SHARD_MAP_FORMAT: u32 = 1;
 /// Groups of a cluster. Each costs memory, heartbeats and a column of files at every member.
 pub const SHARDS_MAX: u32 = 64;
 /// Points of a group that a map may ask for; more would only cost memory.

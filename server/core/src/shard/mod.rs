@@ -24,10 +24,10 @@ mod ring;
 mod shards;
 
 pub use leaders::{LedGroup, handover};
-pub use map::{SHARD_MAP_FORMAT, SHARDS_MAX, ShardGroup, ShardMap, ShardMapError};
+pub use map::{SHARDS_MAX, ShardGroup, ShardMap, ShardMapError};
 pub use migration::{AddGroupError, Migration, MigrationStage, Source};
 pub use ownership::{Ownership, Sharding, intersection, union};
 pub use placement::{Placement, REPLICAS_MAX, first_leader, place};
 pub use ring::mix;
-pub use ring::{Move, NoGroups, Ring, Segment, VNODES, position};
+pub use ring::{Move, NoGroups, Ring, Segment, position};
 pub use shards::{Shards, SpansGroups};

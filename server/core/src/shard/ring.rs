@@ -12,7 +12,7 @@ use crate::types::GroupId;
 /// Points of a group. With 64 points the largest of 8 groups has 1.10 times its fair share, and
 /// with one point 2.60 times. With up to 64 groups the largest has at most 1.43 times its share
 /// (see the test). The ring of 64 groups has 4,096 points and still fits into a core's cache.
-pub const VNODES: u32 = 64;
+pub(crate) const VNODES: u32 = 64;
 
 const FNV_OFFSET: u64 = 0xcbf2_9ce4_8422_2325;
 const FNV_PRIME: u64 = 0x0000_0100_0000_01b3;

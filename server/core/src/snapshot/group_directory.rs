@@ -116,7 +116,7 @@ impl OldState {
     }
 
     /// Closes the state and removes it, in the background.
-    pub fn remove_with(self, state: impl Send + 'static) {
+    pub(crate) fn remove_with(self, state: impl Send + 'static) {
         self.files.clone().later(move || {
             drop(state);
             self.files.discard(&self.path);

@@ -100,7 +100,7 @@ impl SnapshotMeta {
     }
 
     /// Bytes in the file from this place on; 0 at the end.
-    pub fn bytes_left_in_file(&self, at: FilePosition) -> u64 {
+    pub(crate) fn bytes_left_in_file(&self, at: FilePosition) -> u64 {
         self.files.get(at.file).map_or(0, |file| file.bytes.saturating_sub(at.offset))
     }
 

@@ -51,7 +51,6 @@ pub use group_directory::{DirectoryOptions, GroupDirectory, OldState, SnapshotTa
 pub use memory::{MemorySnapshot, MemoryStaging};
 pub use meta::{FilePosition, SnapshotFile, SnapshotLimits, SnapshotMeta};
 pub(crate) use retained::Retained;
-pub use retained::SNAPSHOTS_RETAINED;
 pub use source::{ReceivedSnapshot, SnapshotSink, SnapshotSource, SnapshotStaging};
 
 #[cfg(test)]

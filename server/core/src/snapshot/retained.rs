@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 /// Snapshots that a group keeps unless told otherwise: the newest, and one before it.
-pub const SNAPSHOTS_RETAINED: usize = 2;
+pub(crate) const SNAPSHOTS_RETAINED: usize = 2;
 
 /// The newest snapshots of a group, oldest first.
 #[derive(Debug)]

@@ -94,7 +94,7 @@ impl Readiness {
     }
 
     /// The gRPC health service. Its task ends when the service is dropped and `stopped` is done.
-    pub fn health_service<F: Future<Output = ()> + Send + 'static>(
+    pub(crate) fn health_service<F: Future<Output = ()> + Send + 'static>(
         &self,
         stopped: F,
     ) -> HealthServer<impl Health + use<F>> {

@@ -321,7 +321,7 @@ impl Settings {
     }
 
     /// The limits on space, for [`crate::Server::start_within`].
-    pub fn space_limits(&self) -> SpaceLimits {
+    pub(crate) fn space_limits(&self) -> SpaceLimits {
         let LimitSettings { quota_bytes, disk_reserve_bytes, .. } = self.limits;
         SpaceLimits { quota_bytes, disk_reserve_bytes }
     }

@@ -458,7 +458,7 @@ impl NodeHandle {
 
     /// Takes a snapshot from a peer, with the message that announced it. Returns false if too many
     /// wait.
-    pub fn deliver_snapshot(
+    pub(crate) fn deliver_snapshot(
         &self,
         group: GroupId,
         message: eraftpb::Message,
@@ -486,7 +486,7 @@ impl NodeHandle {
 
     /// Removes the replica of a group from this node, and deletes its log and state. The outcome of
     /// its pending requests is unknown.
-    pub async fn remove_group(&self, group: GroupId) -> Result<(), GroupError> {
+    pub(crate) async fn remove_group(&self, group: GroupId) -> Result<(), GroupError> {
         self.change(|reply| GroupChange::Remove { group, reply }).await
     }
 

@@ -120,7 +120,7 @@ impl GroupMetrics {
 
     /// Sets the number of entries by which each follower is behind; empty if this node does not
     /// lead.
-    pub fn set_lags(&self, lags: BTreeMap<NodeId, u64>) {
+    pub(crate) fn set_lags(&self, lags: BTreeMap<NodeId, u64>) {
         *self.lags.write().unwrap_or_else(PoisonError::into_inner) = lags;
     }
 
@@ -229,7 +229,7 @@ impl Metrics {
     }
 
     /// Counts a request that went over the limit of this name.
-    pub fn limit_hit(&self, limit: &str) {
+    pub(crate) fn limit_hit(&self, limit: &str) {
         let known = LIMITS.iter().position(|name| *name == limit);
         self.limits[known.unwrap_or(LIMITS.len() - 1)].increment();
     }

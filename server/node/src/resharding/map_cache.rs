@@ -40,7 +40,7 @@ impl ShardMapCache {
     }
 
     /// Records that a group refused a request that the map sent there, so there is a newer map.
-    pub fn mark_stale(&self) {
+    pub(crate) fn mark_stale(&self) {
         self.doubts.notify_one();
     }
 

@@ -31,7 +31,7 @@ impl GroupsService {
     }
 
     /// As a gRPC service.
-    pub fn into_server(self) -> GroupsServer<GroupsService> {
+    pub(crate) fn into_server(self) -> GroupsServer<GroupsService> {
         GroupsServer::new(self)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)

@@ -176,7 +176,7 @@ impl ConnectionLimiter {
 
 impl ConnectionHandle {
     /// Is this connection over the limit? Then only peers, health checks and metrics are served.
-    pub fn is_overflow(&self) -> bool {
+    pub(crate) fn is_overflow(&self) -> bool {
         matches!(self.lock().class, Class::Overflow(_))
     }
 
@@ -191,7 +191,7 @@ impl ConnectionHandle {
     }
 
     /// Records that the connection made a request that is served, and restarts its idle time.
-    pub fn request_started(&self) {
+    pub(crate) fn request_started(&self) {
         let mut state = self.lock();
         state.is_settled = true;
         if matches!(state.class, Class::Client(_)) && !state.lacks_certificate {
@@ -209,7 +209,7 @@ impl ConnectionHandle {
     }
 
     /// Makes this the connection of a peer, if there is a free slot for one.
-    pub fn promote_to_peer(&self) {
+    pub(crate) fn promote_to_peer(&self) {
         let mut state = self.lock();
         if matches!(state.class, Class::Overflow(_) | Class::Client(_))
             && let Some(slot) = self.0.limiter.take_slot(&self.0.limiter.peers)

@@ -89,7 +89,7 @@ impl Guard {
     }
 
     /// Do clients need a token?
-    pub fn has_tokens(&self) -> bool {
+    pub(crate) fn has_tokens(&self) -> bool {
         self.tokens.is_some()
     }
 
@@ -118,12 +118,12 @@ impl Guard {
     }
 
     /// Is this gRPC method served on a connection over the limit?
-    pub fn is_served_over_limit(path: &str) -> bool {
+    pub(crate) fn is_served_over_limit(path: &str) -> bool {
         matches!(Route::Grpc(path).need(), Need::Nothing | Need::Peer)
     }
 
     /// Checks whether a client has this right.
-    pub fn admit_right(
+    pub(crate) fn admit_right(
         &self,
         port: Port,
         right: Right,
@@ -150,7 +150,11 @@ impl Guard {
     }
 
     /// The token with which a client was admitted, if tokens are in use.
-    pub fn credential(&self, caller: Caller, authorization: Option<&[u8]>) -> Option<Credential> {
+    pub(crate) fn credential(
+        &self,
+        caller: Caller,
+        authorization: Option<&[u8]>,
+    ) -> Option<Credential> {
         let tokens = self.tokens.as_ref().filter(|_| caller != Caller::Peer)?;
         Some(Credential { tokens: Arc::clone(tokens), token: authorization.and_then(bearer)? })
     }

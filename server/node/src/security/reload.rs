@@ -26,7 +26,7 @@ pub trait Reload: Send + Sync + 'static {
 /// Reloads the configuration whenever a file changes, until it is dropped elsewhere. Files that
 /// belong together may be replaced one after the other: an error in between is logged, and the next
 /// change is tried again.
-pub async fn follow_files<T: Reload>(files: Weak<T>) {
+pub(crate) async fn follow_files<T: Reload>(files: Weak<T>) {
     let mut seen = match files.upgrade() {
         Some(files) => stamps(&*files),
         None => return,

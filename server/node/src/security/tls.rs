@@ -113,7 +113,7 @@ impl ServerTls {
     }
 
     /// The acceptor for a new connection, with the current certificates.
-    pub fn acceptor(&self) -> TlsAcceptor {
+    pub(crate) fn acceptor(&self) -> TlsAcceptor {
         self.acceptor.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
@@ -189,7 +189,7 @@ impl PeerTls {
     }
 
     /// The configuration for a new connection, with the current certificates.
-    pub fn client_config(&self) -> ClientTlsConfig {
+    pub(crate) fn client_config(&self) -> ClientTlsConfig {
         self.config.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }

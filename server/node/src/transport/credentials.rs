@@ -43,7 +43,7 @@ impl PeerCredentials {
     }
 
     /// Adds the token to a request.
-    pub fn authorize<T>(&self, request: &mut Request<T>) {
+    pub(crate) fn authorize<T>(&self, request: &mut Request<T>) {
         if let Some(header) = &self.authorization {
             request.metadata_mut().insert("authorization", header.clone());
         }

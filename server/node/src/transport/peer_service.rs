@@ -50,7 +50,7 @@ impl PeerService {
     }
 
     /// Accepts snapshots too, for the groups in `inbox`.
-    pub fn with_snapshots(
+    pub(crate) fn with_snapshots(
         mut self,
         inbox: Arc<dyn SnapshotInbox>,
         counts: Arc<TransferCounts>,
@@ -62,7 +62,7 @@ impl PeerService {
     }
 
     /// The gRPC service.
-    pub fn into_server(self) -> PeerServer<PeerService> {
+    pub(crate) fn into_server(self) -> PeerServer<PeerService> {
         PeerServer::new(self).max_decoding_message_size(FRAME_BYTES_MAX)
     }
 

@@ -1,4 +1,4 @@
-//! Counts of transferred snapshots, for the metrics.
+//! Counts of snapshot transfers, through which tests observe the transport.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -15,32 +15,38 @@ pub struct TransferCounts {
 
 impl TransferCounts {
     /// Snapshots that a peer has received completely.
-    pub fn sent(&self) -> u64 {
+    #[cfg(test)]
+    pub(crate) fn sent(&self) -> u64 {
         self.sent.load(Ordering::Relaxed)
     }
 
     /// Bytes that were sent, including those of transfers that failed.
-    pub fn sent_bytes(&self) -> u64 {
+    #[cfg(test)]
+    pub(crate) fn sent_bytes(&self) -> u64 {
         self.sent_bytes.load(Ordering::Relaxed)
     }
 
     /// Transfers to peers that failed.
-    pub fn send_failures(&self) -> u64 {
+    #[cfg(test)]
+    pub(crate) fn send_failures(&self) -> u64 {
         self.send_failures.load(Ordering::Relaxed)
     }
 
     /// Snapshots that were received completely.
-    pub fn received(&self) -> u64 {
+    #[cfg(test)]
+    pub(crate) fn received(&self) -> u64 {
         self.received.load(Ordering::Relaxed)
     }
 
     /// Bytes that were received, including those of transfers that failed.
-    pub fn received_bytes(&self) -> u64 {
+    #[cfg(test)]
+    pub(crate) fn received_bytes(&self) -> u64 {
         self.received_bytes.load(Ordering::Relaxed)
     }
 
     /// Transfers from peers that failed or were refused.
-    pub fn receive_failures(&self) -> u64 {
+    #[cfg(test)]
+    pub(crate) fn receive_failures(&self) -> u64 {
         self.receive_failures.load(Ordering::Relaxed)
     }
 

@@ -43,8 +43,5 @@ pub use command::ModelCheckCommand;
 pub(crate) use command::write_model_check;
 pub use model::{Action, Bounds, ClientOp, ModelOptions, SyncPolicy};
 pub use prefix::Start;
-pub use scope::{
-    COMPLETE_FINGERPRINTS, READ_AFTER_INSTALL, READ_AFTER_LEADER_CHANGE, RESTART,
-    RESTART_AFTER_INSTALL, SCOPES, Scope,
-};
+pub use scope::{RESTART, SCOPES, Scope};
 pub use transitions::Memory;

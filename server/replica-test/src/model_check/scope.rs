@@ -8,17 +8,17 @@ use super::prefix::Start;
 use super::transitions::Memory;
 
 /// Coverage: a later leader than the first answered a read.
-pub const READ_AFTER_LEADER_CHANGE: &str = "a read after a leader change";
+pub(crate) const READ_AFTER_LEADER_CHANGE: &str = "a read after a leader change";
 /// Coverage: a read was answered from a state that came with a snapshot.
-pub const READ_AFTER_INSTALL: &str = "a read after a snapshot was installed";
+pub(crate) const READ_AFTER_INSTALL: &str = "a read after a snapshot was installed";
 /// Coverage: a node crashed and started again.
 pub const RESTART: &str = "a restart after a crash";
 
 /// Coverage: a node switched to a snapshot, crashed before its log was reset, and started again.
-pub const RESTART_AFTER_INSTALL: &str = "a restart between a switch and a reset";
+pub(crate) const RESTART_AFTER_INSTALL: &str = "a restart between a switch and a reset";
 
 /// Property: nodes with the same fingerprint behave alike.
-pub const COMPLETE_FINGERPRINTS: &str = "complete fingerprints";
+pub(crate) const COMPLETE_FINGERPRINTS: &str = "complete fingerprints";
 
 /// A named exploration.
 #[derive(Debug, Clone, Copy)]

@@ -39,9 +39,9 @@ use self::output::Output;
 use super::{EXIT_FAILURE, EXIT_OK, EXIT_USAGE, fail};
 
 /// The command failed, and may have taken effect or take effect later.
-pub const EXIT_INDEFINITE: i32 = 2;
+pub(crate) const EXIT_INDEFINITE: i32 = 2;
 /// The answer is no: not found, not swapped, not held.
-pub const EXIT_NOT_FOUND: i32 = 3;
+pub(crate) const EXIT_NOT_FOUND: i32 = 3;
 
 /// Time limit for closing the session of a completed command.
 const CLOSE_PATIENCE: Duration = Duration::from_millis(500);

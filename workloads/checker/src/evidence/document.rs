@@ -7,7 +7,7 @@ use crate::model::Initial;
 use crate::{Anomaly, Check, CheckOptions, Verdict, Witness};
 
 /// Version of [`Evidence`].
-pub const EVIDENCE_FORMAT: u32 = 1;
+pub(crate) const EVIDENCE_FORMAT: u32 = 1;
 
 /// The proof of a verdict on a history.
 #[derive(Debug, Clone, Serialize, Deserialize)]

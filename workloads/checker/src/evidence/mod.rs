@@ -27,7 +27,7 @@ mod verify;
 #[cfg(test)]
 mod tests;
 
-pub use document::{Claim, Cycle, CycleEdge, EVIDENCE_FORMAT, Evidence, ImpossibleSet};
+pub use document::{Claim, Cycle, CycleEdge, Evidence, ImpossibleSet};
 pub use impossible::explained;
 pub use object::Object;
 pub use order::Kept;

@@ -126,7 +126,7 @@ impl Levels {
     }
 
     /// The weakest levels of the set, if it contains all stronger ones.
-    pub fn weakest(self) -> impl Iterator<Item = Level> {
+    pub(crate) fn weakest(self) -> impl Iterator<Item = Level> {
         self.iter().filter(move |level| !level.weaker().iter().any(|&weaker| self.contains(weaker)))
     }
 }

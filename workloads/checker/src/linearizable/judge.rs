@@ -65,7 +65,7 @@ pub fn check(
 
 /// Checks that each key of the history is a linearizable object of the model `M`. For the table of
 /// checkers.
-pub fn check_object<M: ObjectModel>(
+pub(crate) fn check_object<M: ObjectModel>(
     operations: &[Operation],
     options: &CheckOptions,
     budget: &dyn Budget,

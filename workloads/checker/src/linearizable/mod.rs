@@ -34,7 +34,8 @@ pub(crate) mod stateright_register;
 #[cfg(test)]
 mod tests;
 
-pub use judge::{LinearizableOptions, check, check_object, partition};
+pub(crate) use judge::check_object;
+pub use judge::{LinearizableOptions, check, partition};
 pub use meter::{StepBudget, Unlimited};
 pub use verify::{WitnessError, verify};
 

@@ -33,7 +33,7 @@ use crate::model::{Decision, Entry, Model, ObjectModel, UnsuitableOperation};
 const LINEARIZABLE_STEPS: u64 = 100_000;
 
 /// Checks that each key of the history is a sequentially consistent object of the model `M`.
-pub fn check_sequential<M: ObjectModel>(
+pub(crate) fn check_sequential<M: ObjectModel>(
     operations: &[Operation],
     options: &CheckOptions,
     budget: &dyn Budget,

@@ -87,7 +87,7 @@ impl<'a> EdnReader<'a> {
     }
 
     /// The line of the last event, if it was truncated and therefore left out.
-    pub fn truncated_line(&self) -> Option<u64> {
+    pub(crate) fn truncated_line(&self) -> Option<u64> {
         self.truncated
     }
 

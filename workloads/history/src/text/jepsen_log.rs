@@ -62,7 +62,7 @@ impl<'a> JepsenLogReader<'a> {
     }
 
     /// Number of lines without an event.
-    pub fn passed_over(&self) -> u64 {
+    pub(crate) fn passed_over(&self) -> u64 {
         self.passed_over
     }
 

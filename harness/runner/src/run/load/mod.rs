@@ -18,8 +18,8 @@ mod first_reads;
 pub(crate) mod following;
 mod missed_writes;
 mod own_keys;
-pub mod proof_of_service;
-pub mod proof_under_load;
+pub(crate) mod proof_of_service;
+pub(crate) mod proof_under_load;
 
 pub mod recorder;
 pub mod runner;

@@ -63,7 +63,7 @@ impl HistoryRecorder {
     }
 
     /// Returns the history, to be judged.
-    pub fn into_events(self) -> Vec<Event> {
+    pub(crate) fn into_events(self) -> Vec<Event> {
         self.events
     }
 }

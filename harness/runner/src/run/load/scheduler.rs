@@ -489,7 +489,7 @@ impl Scheduler {
     }
 
     /// Starts the final phase: the generator's last operations, in sequence on each worker.
-    pub fn begin_final(&mut self) {
+    pub(crate) fn begin_final(&mut self) {
         let operations = self.final_operations();
         self.begin_operations(operations);
     }
@@ -518,7 +518,7 @@ impl Scheduler {
     }
 
     /// Number of scheduled operations that were dropped because a worker was too far behind.
-    pub fn shed(&self) -> u64 {
+    pub(crate) fn shed(&self) -> u64 {
         self.dropped.iter().map(|backlog| backlog.count).sum()
     }
 

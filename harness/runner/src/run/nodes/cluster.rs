@@ -423,7 +423,7 @@ impl Cluster {
     }
 
     /// Describes each disk that failed by itself, without a fault of the run.
-    pub fn disk_failures(&self) -> Vec<String> {
+    pub(crate) fn disk_failures(&self) -> Vec<String> {
         self.disks.failures()
     }
 

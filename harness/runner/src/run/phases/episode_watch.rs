@@ -189,7 +189,7 @@ async fn begin_episodes(
             waits = timeout(options.episode_timeout(), sequence.ready()).await.is_ok();
             delay = began.elapsed().saturating_sub(episode.start) + NOTICE;
         }
-        sequence.decide_postponed_episode(delay);
+        sequence.decide_next_episode(delay);
         if options.spec.await_recovery {
             let next_episode = sequence.episodes().get(position + 1).map(|next| next.start);
             proof.set_timetable(Timetable { delay, next_episode });

@@ -4,7 +4,7 @@ mod client_programs;
 pub mod control;
 pub(crate) mod convergence;
 pub(crate) mod each_leader;
-pub mod episode_watch;
+pub(crate) mod episode_watch;
 pub mod final_reads;
 pub(crate) mod one_cluster;
 pub(crate) mod recording;

@@ -91,7 +91,7 @@ pub(super) fn naming(path: &Path) -> String {
 }
 
 /// The text of the adapter file that stands for a compose file, with paths relative to `here`.
-pub fn translate_compose_file(path: &Path, here: &Path) -> Result<String, String> {
+pub(crate) fn translate_compose_file(path: &Path, here: &Path) -> Result<String, String> {
     let mut translated = TRANSLATED.lock();
     let key = here.join(":").join(path.strip_prefix("/").unwrap_or(path));
     if let Some(known) = translated.get(&key) {

@@ -160,7 +160,7 @@ impl Api {
     }
 
     /// Puts layers in front of the requests of clients.
-    pub fn with_layers(self, layers: Arc<dyn Layers>) -> Api {
+    pub(crate) fn with_layers(self, layers: Arc<dyn Layers>) -> Api {
         Api { layers, ..self }
     }
 
@@ -170,7 +170,7 @@ impl Api {
     }
 
     /// Ends the streams of clients, which would keep their connections open.
-    pub fn close_streams(&self) {
+    pub(crate) fn close_streams(&self) {
         self.closing.send_replace(true);
     }
 

@@ -79,7 +79,7 @@ impl<K: Kv, A: Admin> Gateway<K, A> {
     }
 
     /// The routes.
-    pub fn into_router(self) -> Router {
+    pub(crate) fn into_router(self) -> Router {
         let key = get(kv::get::<K, A>).put(kv::put::<K, A>).delete(kv::delete::<K, A>);
         let unread = axum::middleware::from_fn_with_state(self.unread.clone(), count_reply);
         let gateway = Arc::new(self);

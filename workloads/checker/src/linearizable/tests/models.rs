@@ -7,12 +7,47 @@ use super::super::decide::decide;
 use super::super::meter::Meter;
 use super::super::search::search;
 use super::super::{Unlimited, check_object, verify};
-use crate::doublecheck::Plain;
 use crate::model::{
     Counter, Decision, Entry, FencingLock, KvAppend, Model, MultiRegister, Mutex, ObjectModel,
     Register, VersionedRegister,
 };
 use crate::{CheckOptions, Verdict};
+
+/// A model of which only the step function is used.
+struct Plain<'a, M>(&'a M);
+
+impl<M: Model> Model for Plain<'_, M> {
+    type Op = M::Op;
+    type State = M::State;
+
+    fn initial(&self) -> M::State {
+        self.0.initial()
+    }
+
+    fn step(&self, state: &M::State, op: &M::Op) -> Option<M::State> {
+        self.0.step(state, op)
+    }
+
+    fn is_read_only(&self, op: &M::Op) -> bool {
+        self.0.is_read_only(op)
+    }
+
+    fn state_bytes(&self, state: &M::State) -> usize {
+        self.0.state_bytes(state)
+    }
+
+    fn describe_op(&self, op: &M::Op) -> String {
+        self.0.describe_op(op)
+    }
+
+    fn describe_state(&self, state: &M::State) -> String {
+        self.0.describe_state(state)
+    }
+
+    fn describe_refusal(&self, state: &M::State, op: &M::Op) -> String {
+        self.0.describe_refusal(state, op)
+    }
+}
 
 /// Function, argument and result, as JSON.
 type Template = (&'static str, &'static str, &'static str);

@@ -190,7 +190,7 @@ impl Dispatcher {
     /// faults are healed and no operation is open.
     ///
     /// If it fails, `out` still has the results so far.
-    pub async fn run_main(
+    pub(crate) async fn run_main(
         &mut self,
         nemesis: &mut NemesisThread,
         out: &mut Dispatched,
@@ -297,7 +297,7 @@ impl Dispatcher {
     }
 
     /// Runs the last operations.
-    pub async fn run_final(&mut self) -> Result<(), RunnerError> {
+    pub(crate) async fn run_final(&mut self) -> Result<(), RunnerError> {
         self.scheduler.begin_final();
         self.drive(None, &mut Dispatched::default()).await
     }

@@ -62,7 +62,7 @@ impl NemesisThread {
     }
 
     /// Number of requested actions that have not begun. [`Action::HealAll`] counts until it is done.
-    pub fn outstanding(&self) -> usize {
+    pub(crate) fn outstanding(&self) -> usize {
         self.outstanding
     }
 

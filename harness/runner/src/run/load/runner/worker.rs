@@ -122,24 +122,6 @@ impl Workers {
     pub(crate) fn report_now(&mut self) -> Option<(usize, Report)> {
         self.reports.try_recv().ok()
     }
-
-    /// Waits for the next completion.
-    pub async fn completion(&mut self) -> Option<(usize, Completion)> {
-        self.report().await.and_then(completion_in)
-    }
-
-    /// The next completion, if one is already there.
-    pub fn completion_now(&mut self) -> Option<(usize, Completion)> {
-        self.report_now().and_then(completion_in)
-    }
-}
-
-/// A caller that opens no slot gets only completions.
-fn completion_in((slot, report): (usize, Report)) -> Option<(usize, Completion)> {
-    match report {
-        Report::Completed { completion, .. } => Some((slot, completion)),
-        Report::Opened { .. } => None,
-    }
 }
 
 /// A worker that ended by itself.
