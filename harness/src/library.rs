@@ -71,7 +71,7 @@ impl Registry {
         self
     }
 
-    /// Adds all to the tables of this process.
+    /// Adds all entries of the registry to the tables of this process.
     fn install(self) -> Result<(), BadUsage> {
         if let Some(name) = self.taken_name() {
             return Err(BadUsage(format!(

@@ -15,7 +15,7 @@ use serde::de::{
 };
 use serde_json::{Map, Value, json};
 
-/// Some types contain themselves.
+/// Maximum nesting depth, because some types contain themselves.
 const DEPTH_MAX: usize = 8;
 
 type Names = &'static [&'static str];

@@ -11,7 +11,7 @@ pub mod status;
 
 pub use pipelined::KvRequest;
 
-/// A `google.protobuf.FileDescriptorSet` of all three, for gRPC reflection.
+/// A `google.protobuf.FileDescriptorSet` of the `kv`, `admin` and `raft` APIs, for gRPC reflection.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!("generated/descriptors.bin");
 
 /// The API for clients.
@@ -19,7 +19,7 @@ pub mod kv {
     include!("generated/breakwater.kv.v1.rs");
 }
 
-/// The API for operators.
+/// The admin API.
 pub mod admin {
     include!("generated/breakwater.admin.v1.rs");
 }

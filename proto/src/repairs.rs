@@ -13,7 +13,7 @@ const HEADER: &str = "breakwater-repairs";
 /// The name of the header with [`WithRepairs::node_details`].
 pub const NODE_HEADER: &str = "breakwater-node";
 
-/// An answer, with the repairs in its header.
+/// An answer, with the ongoing repairs that its response header lists.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct WithRepairs<T> {

@@ -10,7 +10,7 @@ use tonic::Status;
 
 use crate::kv::ErrorDetail;
 
-/// The header in which a call may name its cluster, by the `cluster_id` of a status.
+/// The header in which a call may name the cluster that it expects, by the `cluster_id` of a status.
 pub const CLUSTER_HEADER: &str = "breakwater-cluster";
 /// The beginning of the message with which a node of another cluster refuses such a call.
 pub const DIFFERENT_CLUSTERS: &str = "the endpoints belong to different clusters";

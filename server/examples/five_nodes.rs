@@ -109,7 +109,7 @@ fn client(servers: &Servers, node: u64) -> Client {
     Client::new(vec![servers[&node].address().to_string()], options())
 }
 
-/// The default timeouts are too short for a busy machine.
+/// Client options with longer timeouts, because the defaults are too short for a busy machine.
 fn options() -> ClientOptions {
     ClientOptions { timeout: PATIENCE, attempt_timeout: PATIENCE, ..ClientOptions::new() }
 }

@@ -1,4 +1,4 @@
-//! Finishes the upgrade of a stopped node, which closes the way back to an earlier release.
+//! Finishes the upgrade of a stopped node, after which it cannot be downgraded to an earlier release.
 
 use std::fs;
 use std::path::Path;

@@ -111,7 +111,7 @@ mod judge {
 /// search.
 #[divan::bench(args = [200, 1_000, 5_000])]
 fn search(bencher: Bencher<'_, '_>, operations: usize) {
-    /// A history stays valid if different values are made equal.
+    /// Maps a value to one of five. A history stays valid if different values are made equal.
     fn one_of_five(value: &Value) -> Value {
         match value.as_list() {
             Some([old, new]) => Value::from([one_of_five(old), one_of_five(new)]),

@@ -21,7 +21,7 @@ impl ShrinkSpec {
 }
 
 impl WhySpec {
-    /// Finds the moment in a child process.
+    /// Searches, in a child process, for the moment at which the failure became inevitable.
     pub fn run(&self) -> Result<Explained, NoVerdict> {
         perform("Why", self, &[])
     }

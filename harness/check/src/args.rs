@@ -145,7 +145,7 @@ fn renamed(text: &str) -> Result<(String, String), String> {
 }
 
 impl ReadingArgs {
-    /// The other names of fields and functions.
+    /// The alternative names of fields and functions.
     pub(crate) fn names(&self) -> Names {
         let names = |pairs: &[(String, String)]| {
             pairs.iter().map(|(usual, theirs)| (usual.into(), theirs.into())).collect()

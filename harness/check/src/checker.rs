@@ -1,4 +1,4 @@
-//! The checker of a job: one of the table, or the search with a model of one's own.
+//! The checker of a job: a built-in checker, or the linearizability search with a user-defined model.
 
 use std::sync::Arc;
 
@@ -11,15 +11,15 @@ use workloads::checker::{
 use workloads::history::Operation;
 use workloads::model::UnsuitableOperation;
 
-/// The property of all models of one's own.
+/// The property that is checked for all user-defined models.
 pub(crate) const LINEARIZABLE: &str = "linearizable";
 
-/// A checker.
+/// A built-in or user-defined checker.
 #[derive(Clone)]
 pub(crate) enum Checker {
-    /// One of the table, and the kinds of anomalies that count.
+    /// A built-in checker, and the kinds of anomalies that count.
     Known(&'static CheckerInfo, AnomalyFilter),
-    /// Linearizability with a model of one's own.
+    /// Linearizability with a user-defined model.
     Own(Arc<dyn Transitions>),
 }
 
@@ -43,7 +43,7 @@ impl Checker {
         }
     }
 
-    /// Whether completions alone can be judged.
+    /// Whether the checker ignores times, and so can check a history that has only completions.
     pub(crate) fn ignores_times(&self) -> bool {
         match self {
             Checker::Known(info, _) => ignores_times(info),
@@ -51,7 +51,7 @@ impl Checker {
         }
     }
 
-    /// The kinds of anomalies that it can report. None for a checker of one's own.
+    /// The kinds of anomalies that the checker can report. `None` for a user-defined model.
     pub(crate) fn anomaly_kinds(&self) -> Option<Vec<String>> {
         match self {
             Checker::Known(info, _) => anomaly_kinds(info),
@@ -59,7 +59,7 @@ impl Checker {
         }
     }
 
-    /// Judges a history.
+    /// Checks a history.
     pub(crate) fn check(
         &self,
         operations: &[Operation],
@@ -81,7 +81,7 @@ impl Checker {
     }
 }
 
-/// The error for an operation that the model lacks. Its function may have another name there.
+/// The error for an operation that the model does not know. The model may have another name for its function.
 fn unsuitable(error: UnsuitableOperation, operations: &[Operation]) -> anyhow::Error {
     let operation = operations.iter().find(|it| it.invoke_index == error.index);
     match operation.filter(|it| error.got == format!("`{}`", it.f)) {

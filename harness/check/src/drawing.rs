@@ -9,7 +9,7 @@ use workloads::history::Operation;
 /// Smallest and largest width of the time axis in columns.
 const AXIS_MIN: usize = 24;
 const AXIS_MAX: usize = 72;
-/// Most operations that are drawn.
+/// Maximum number of operations that are drawn.
 const OPERATIONS_MAX: usize = 40;
 
 /// Start and end of operations by the order of events, since times may be equal or unknown.
@@ -18,7 +18,7 @@ pub(crate) struct Moments<'a> {
 }
 
 impl<'a> Moments<'a> {
-    /// For the operations of a history.
+    /// Indexes the operations of a history.
     pub(crate) fn new(operations: &'a [Operation]) -> Moments<'a> {
         Moments { by_index: operations.iter().map(|it| (it.invoke_index, it)).collect() }
     }

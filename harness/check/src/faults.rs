@@ -17,8 +17,8 @@ pub(crate) fn is_untimed(operations: &[Operation]) -> bool {
     operations.iter().all(|operation| operation.invoke_time == 0)
 }
 
-/// The schedule of a run of the harness, or else the events of the nemesis. For those, the history is
-/// read again, as far as its `count` events were judged.
+/// Reads the faults from the schedule of a harness run, or else from the nemesis events. For those, the history is read
+/// again, up to the `count` events that were checked.
 pub(crate) fn read(
     file: &Path,
     source: &Source,

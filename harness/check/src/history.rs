@@ -39,7 +39,7 @@ pub(crate) struct ReadHistory {
 
 /// The history in the folder of a run of the harness.
 const OWN: &str = "history.jsonl";
-/// Those in the folder of a run of Jepsen, the most exact first.
+/// The names of the history in the folder of a Jepsen run, the most exact first.
 const OF_JEPSEN: &[&str] = &["history.edn", "history.txt", "jepsen.log"];
 
 /// The history in the folder of a run.
@@ -111,7 +111,7 @@ impl Source {
         })
     }
 
-    /// Reads the history as a model needs it. One of the user judges the answer `false` itself.
+    /// Reads the history as `model` needs it. A user-defined model interprets the answer `false` itself.
     pub(crate) fn for_model(self, model: &str) -> Source {
         Source { is_for_watches: model == "watch", keeps_false: own::is_file(model), ..self }
     }
@@ -121,7 +121,7 @@ impl Source {
         Source { keeps_false: true, ..self }
     }
 
-    /// Whether this file is read.
+    /// Whether this source reads `file`.
     pub(crate) fn reads(&self, file: &Path) -> bool {
         let identity = |path: &Path| {
             path.metadata().ok().filter(Metadata::is_file).map(|file| (file.dev(), file.ino()))

@@ -6,7 +6,7 @@ use workloads::model::Initial;
 
 /// The parsed value of `--initial`.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct InitialWords {
+pub(crate) struct InitialValues {
     /// None for the default of the model.
     pub(crate) initial: Option<Initial>,
     /// The sum of all accounts, which manifests store in the same column.
@@ -15,7 +15,7 @@ pub(crate) struct InitialWords {
 
 /// Parses `null`, `0`, `{"x":0}`, `any` (or `0-or-written`), `empty`, `total=30`. An empty text
 /// stands for no value.
-pub(crate) fn parse(text: &str) -> anyhow::Result<InitialWords> {
+pub(crate) fn parse(text: &str) -> anyhow::Result<InitialValues> {
     let initial = match text {
         "empty" | "-" => None,
         "" => Some(Initial::Value(Value::from(""))),
@@ -23,12 +23,12 @@ pub(crate) fn parse(text: &str) -> anyhow::Result<InitialWords> {
         _ => match text.strip_prefix("total=").map(str::parse) {
             Some(total) => {
                 let total = total.context("invalid --initial: expected total=N")?;
-                return Ok(InitialWords { initial: None, total: Some(total) });
+                return Ok(InitialValues { initial: None, total: Some(total) });
             }
             None => Some(text.parse().context("invalid --initial")?),
         },
     };
-    Ok(InitialWords { initial, total: None })
+    Ok(InitialValues { initial, total: None })
 }
 
 #[cfg(test)]

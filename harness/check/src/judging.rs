@@ -1,4 +1,4 @@
-//! Reads and judges one history, and verifies the result if requested.
+//! Reads and checks one history, and verifies the result if requested.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,7 +19,7 @@ use crate::memory;
 use crate::promise::Part;
 use crate::spending::{Ended, Spending, watched};
 
-/// A history to judge, with the options of the check.
+/// A history to check, with the options of the check.
 #[derive(Clone)]
 pub(crate) struct Job {
     pub(crate) source: Source,
@@ -29,7 +29,7 @@ pub(crate) struct Job {
     pub(crate) time: Duration,
     pub(crate) memory: usize,
     pub(crate) doublecheck: bool,
-    /// The workload of a combined run whose operations are judged; none for all operations.
+    /// The workload of a combined run whose operations are checked. `None` for all operations.
     pub(crate) part: Option<Part>,
 }
 
@@ -73,11 +73,11 @@ impl Judged {
 pub(crate) struct Spent {
     /// Wall-clock time of the whole job.
     pub(crate) seconds: f64,
-    /// The part of it that reading the history took.
+    /// The part of `seconds` that was spent reading the history.
     pub(crate) read_seconds: f64,
     /// CPU time of all threads.
     pub(crate) cpu_seconds: f64,
-    /// The part of it that reading the history took.
+    /// The part of `cpu_seconds` that was spent reading the history.
     pub(crate) read_cpu_seconds: f64,
     /// Peak resident memory.
     pub(crate) peak_memory_bytes: usize,
@@ -169,8 +169,8 @@ fn read_and_judge(job: &Job, spending: &Spending, cpu: Duration) -> anyhow::Resu
     })
 }
 
-/// Judges again with the general search, and verifies the evidence. Returns the contradiction, if
-/// there is one, and whether the evidence is a proof.
+/// Checks the history again with the general search, and verifies the evidence. Returns the contradiction, if there is
+/// one, and whether the evidence is a proof.
 fn second_opinion(
     job: &Job,
     check: &Check,

@@ -1,5 +1,5 @@
-//! `check --manifest`: judges all histories of a table, each in a separate process, so that memory
-//! is measured for each and a crash affects only one.
+//! `check --manifest`: checks all histories of a table, each in a separate process, so that memory is measured for each
+//! and a crash affects only one.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -18,7 +18,7 @@ use crate::history::read_text;
 use crate::interrupt::STOPPED;
 use crate::manifest_rows::{Row, rows};
 
-/// The verdict of sources that search for anomalies, and do not prove that there is none.
+/// The expected verdict from tools that only search for anomalies, and do not prove that there is none.
 const NOT_FOUND: &str = "no-anomaly-found";
 
 /// The result reported by the process of a row.
@@ -56,8 +56,8 @@ impl From<Agreement> for Exit {
     }
 }
 
-/// Judges every row, and prints a line for each and the totals. A table without a decided row is
-/// unknown, even if it expects that.
+/// Checks every row, and prints a line for each and the totals. A table without a decided row is unknown, even if it
+/// expects that.
 pub(crate) fn check(args: &CheckArgs, path: &Path) -> anyhow::Result<Tally> {
     let rows = rows(&read_text(path)?).with_context(|| path.display().to_string())?;
     let folder = path.parent().unwrap_or(Path::new("."));
@@ -91,7 +91,7 @@ pub(crate) fn check(args: &CheckArgs, path: &Path) -> anyhow::Result<Tally> {
     Ok(tally)
 }
 
-/// Judges one history in a separate process.
+/// Checks one history in a separate process.
 fn ask(args: &CheckArgs, file: &Path, row: &Row) -> anyhow::Result<Answer> {
     let program = std::env::current_exe().context("cannot find this program")?;
     let mut command = Command::new(program);

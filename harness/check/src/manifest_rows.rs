@@ -14,7 +14,7 @@ pub(crate) struct Row {
     pub(crate) initial: Option<String>,
 }
 
-/// How the cells of a line are written.
+/// The quoting style of the cells in a line.
 #[derive(Clone, Copy)]
 struct Dialect {
     delimiter: u8,
@@ -49,7 +49,7 @@ fn names(line: &str) -> Vec<String> {
     Dialect::of(line).cells(line).iter().map(|name| unquoted(name).trim().to_lowercase()).collect()
 }
 
-/// The rows below the header. Empty lines, comments and repeated headers are none.
+/// The rows below the header. Empty lines, comments and repeated headers are skipped.
 pub(crate) fn rows(text: &str) -> anyhow::Result<Vec<Row>> {
     let is_blank = |line: &str| {
         line.trim_matches([' ', '\t', ',', ';', '"']).is_empty() || line.starts_with("# ")

@@ -1,5 +1,5 @@
-//! The first events of a stream get the examination that `check` gives to a whole file. A mistake in
-//! the form of a history is in all of its events, so the later ones are only judged.
+//! Validates the first events of a stream as `check` validates a whole file. A mistake in the format of a history
+//! affects all of its events, so the later events only go to the checker.
 
 use record::output;
 use workloads::checker::{Check, Verdict, doubt_vacuous};
@@ -16,7 +16,7 @@ pub(crate) struct Opening {
     order: EventOrder,
     events: Vec<Event>,
     is_first_part: bool,
-    /// The reason why the events so far prove nothing.
+    /// The reason why the events so far are inconclusive.
     vacuous: Option<String>,
     is_out_of_order: bool,
 }

@@ -17,18 +17,18 @@ use workloads::workload::{Expectation, Workload};
 use crate::checker::Checker;
 use crate::table;
 
-/// The guarantees by which a run is judged.
+/// The guarantees against which a run is checked.
 #[derive(Debug, Clone, Copy)]
 pub struct Promise {
     /// The read mode, on which the guarantees of a workload depend.
     pub read_mode: ReadMode,
-    /// A property that replaces them, such as `snapshot-isolation`.
+    /// A property that replaces the workload's guarantees, such as `snapshot-isolation`.
     pub property: Option<&'static str>,
 }
 
 impl Promise {
-    /// The guarantees by which a recorded run is judged. Old runs without a read mode have the only
-    /// one that existed then.
+    /// The guarantees against which a recorded run is checked. Old runs without a read mode have the only one that
+    /// existed then.
     pub fn of_run(info: &RunInfo, workload: &Workload) -> anyhow::Result<Promise> {
         let given = |name| info.options.get(name).filter(|option| !option.is_null());
         let read_mode = match given("judge_as").or_else(|| given("read_mode")) {
@@ -67,14 +67,14 @@ impl Promise {
 pub struct Part {
     /// The workload.
     pub workload: &'static Workload,
-    /// The guarantees by which it is judged.
+    /// The guarantees against which the workload is checked.
     pub promise: Promise,
-    /// Its workers.
+    /// The workers that run the workload.
     pub clients: Clients,
 }
 
 impl Part {
-    /// Its expected properties.
+    /// The properties that the workload is expected to have.
     pub fn expectations(&self) -> Vec<Expectation> {
         self.promise.expectations(self.workload)
     }
@@ -84,7 +84,7 @@ impl Part {
         (!self.clients.are_all()).then_some(self.workload.name)
     }
 
-    /// Lets one of its checks name the workload, if the run has others too.
+    /// Labels `check` with the name of the workload, if the run has other workloads too.
     pub fn labelled(&self, mut check: Check) -> Check {
         if let Some(name) = self.label() {
             combined::label(&mut check, name);
@@ -118,8 +118,8 @@ pub fn parts_of_run(folder: &Path, info: &RunInfo) -> anyhow::Result<Vec<Part>> 
     Ok(parts)
 }
 
-/// The workload for a run that leaves out these operations, which then need not succeed. A changed
-/// workload is leaked, like the workloads of descriptions.
+/// The workload for a run that leaves out these operations, which then need not succeed. A changed workload is leaked,
+/// like the workloads of adapter files.
 pub fn without_operations(workload: &'static Workload, names: Option<&str>) -> &'static Workload {
     let is_kept = |f: &&str| names.unwrap_or_default().split(',').all(|name| name.trim() != *f);
     let required = Vec::from_iter(workload.required.iter().copied().filter(is_kept));
@@ -135,7 +135,7 @@ pub fn expectations_of_run(folder: &Path) -> anyhow::Result<Vec<Expectation>> {
     Ok(parts.iter().flat_map(Part::expectations).collect())
 }
 
-/// The properties by which runs of a workload can be judged.
+/// The properties against which runs of a workload can be checked.
 pub fn offered(workload: &Workload) -> impl Iterator<Item = &'static str> {
     let judges = |it: &&CheckerInfo| {
         workload.expectations.iter().any(|expected| it.models.contains(&expected.model))
@@ -192,7 +192,7 @@ fn checker_of(expected: &Expectation) -> anyhow::Result<Checker> {
     table::find(expected.model, Some(expected.property), Default::default())
 }
 
-/// Refuses a workload that cannot be judged, because it has no checker or a faulty model.
+/// Rejects a workload that cannot be checked, because it has no checker or a faulty model.
 pub fn check_models(workload: &Workload) -> Result<(), String> {
     let name = workload.name;
     if workload.expectations.is_empty() || workload.local_expectations.is_empty() {
@@ -212,8 +212,7 @@ fn nothing_recorded() -> Check {
     unknown("no operation was recorded", "a history without operations is inconclusive")
 }
 
-/// Replaces the checks if a checker panicked. That is a defect of the harness, so the verdict is
-/// unknown.
+/// The check that is reported if a checker panicked. That is a defect of the harness, so the verdict is unknown.
 pub fn checker_panicked() -> Check {
     unknown(
         "the checker panicked; this is a defect of the harness",

@@ -64,7 +64,8 @@ impl Spending {
         self.began.elapsed()
     }
 
-    /// The exhausted budget, with a reserve on top for a checker that does not check it by itself.
+    /// Names the budget that is exceeded by more than a grace margin. For checkers that do not test the budget
+    /// themselves.
     fn overrun(&self) -> Option<String> {
         let resident = self.resident.load(Ordering::Relaxed);
         if resident > self.memory.saturating_add(self.memory / 12) {

@@ -33,7 +33,7 @@ fn properties_of(model: &str) -> Vec<&'static str> {
     checkers().filter(|info| info.models.contains(&model)).map(|info| info.property).collect()
 }
 
-/// Finds a checker, or loads a model of one's own. The error lists the known names.
+/// Finds a checker, or loads a user-defined model. The error lists the known names.
 pub(crate) fn find(
     model: &str,
     property: Option<&str>,

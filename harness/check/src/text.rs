@@ -13,7 +13,7 @@ use crate::judging::Judged;
 
 /// Number of anomalies that are shown in full.
 const ANOMALIES_MAX: usize = 3;
-/// Most steps of an explanation before the drawing.
+/// Maximum number of explanation steps that are printed before the drawing.
 const STEPS_MAX: usize = 12;
 
 /// Prints a note about a history on one line.

@@ -50,8 +50,8 @@ pub struct AcceptArgs {
     file: AcceptedFile,
 }
 
-/// Makes the runs of one command.
-struct Lab<'a> {
+/// Executes the runs that one `accept` command needs.
+struct AcceptRunner<'a> {
     runs: &'a ChildRuns,
     /// The folder for the runs, which is removed afterwards.
     folder: PathBuf,
@@ -104,7 +104,7 @@ pub fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
     // It is removed afterwards, so its name must be one that nobody else has chosen.
     let name = format!("accept-{:016x}", rand::random::<u64>());
     let folder = given.origin.canonicalize()?.with_file_name(name);
-    let lab = Lab {
+    let lab = AcceptRunner {
         runs: &runs,
         folder,
         deadline: Instant::now() + args.budget,
@@ -182,8 +182,9 @@ fn lines(entry: &Entry, needs: Option<String>) -> String {
     text
 }
 
-impl Lab<'_> {
-    /// The finding with its needs, if experiments can isolate them. None if too little is known of it.
+impl AcceptRunner<'_> {
+    /// The finding with the faults and settings that it needs, if experiments can isolate them. `None` if too little is
+    /// known about it.
     fn examine(&self, given: KeptTest, accepted: &Accepted) -> anyhow::Result<Option<KeptTest>> {
         if given.origin.is_dir() {
             let group = grouping::first_group(&given.origin, accepted)?;
@@ -233,8 +234,8 @@ impl Lab<'_> {
         Ok(Some(tested))
     }
 
-    /// A search ends a run at its crash. Once the crash is accepted, runs go on, so this makes such a run and
-    /// lists the failed recovery that follows from the crash.
+    /// Adds the failed recovery that follows from a crash, by executing a run that goes on after the crash. A search
+    /// ends a run at its crash, but once the crash is accepted, runs go on.
     fn add_consequences(&self, test: &mut KeptTest) -> anyhow::Result<()> {
         let finding = &test.finding;
         if finding.failures.iter().any(|it| it.check != CRASH) || !finding.consequences.is_empty() {
@@ -253,7 +254,7 @@ impl Lab<'_> {
         Ok(())
     }
 
-    /// Makes the experiments on a failed run, and returns the smallest run that has failed.
+    /// Runs the experiments on a failed run, and returns the smallest run that has failed.
     fn isolate(
         &self,
         run: &Path,

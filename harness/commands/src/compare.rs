@@ -41,7 +41,7 @@ pub struct CompareArgs {
     pub page: Option<PathBuf>,
 }
 
-/// Compares two nights or two groups of runs. Having nothing to compare is a failure.
+/// Compares two suite runs or two groups of runs. Having nothing to compare is a failure.
 pub fn run(spec: &CompareSpec) -> anyhow::Result<Tally> {
     let CompareSpec { args, fail_on_regression, waivers } = spec;
     let nights = metrics_of(&args.a).zip(metrics_of(&args.b));

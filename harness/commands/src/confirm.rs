@@ -128,7 +128,7 @@ pub fn run(args: &ConfirmArgs) -> anyhow::Result<Tally> {
     Ok(end(&summary(&test.finding.title, &confirmed), tally))
 }
 
-/// Writes the rate of a finding into its file. A measurement confirms no fix.
+/// Measures the failure rate of a finding, and writes it into the finding's file. This does not confirm a fix.
 fn measure(runs: &ChildRuns, seeds: &SeedSweep<'_>, file: &Path) -> anyhow::Result<Tally> {
     let repeated = seeds.repeat(runs, is_measured)?;
     let mut tally = Tally::for_bisect(1);

@@ -24,7 +24,7 @@ use runner::usage::{self, BadUsage};
 use tracer::FixedPlaces;
 use tracer::halt::{HALTED, Halt, Halted};
 
-/// Time between two looks whether the world has halted.
+/// The interval at which to poll whether the simulation has halted.
 const LOOK: Duration = Duration::from_millis(50);
 
 /// Options of `debug`.
@@ -120,8 +120,7 @@ pub fn run(args: &DebugArgs) -> anyhow::Result<Tally> {
 fn halt(args: &DebugArgs, began: u64) -> Result<Halt, BadUsage> {
     let moment =
         |time: Duration| began.saturating_add(u64::try_from(time.as_nanos()).unwrap_or(u64::MAX));
-    let mut halt = Halt::default();
-    halt.node = args.node;
+    let mut halt = Halt { node: args.node, ..Halt::default() };
     match (&args.at, args.after) {
         (Place::Time(time), None) => halt.from = moment(*time),
         (Place::Time(_), Some(_)) => {
@@ -135,7 +134,7 @@ fn halt(args: &DebugArgs, began: u64) -> Result<Halt, BadUsage> {
     Ok(halt)
 }
 
-/// Returns none if this process was asked to stop.
+/// Waits until the simulation has halted. Returns `None` if this process was asked to stop.
 fn wait_for_halt(pool: &mut Pool<'_, ()>, out: &Path) -> anyhow::Result<Option<Halted>> {
     loop {
         pool.wait(Some(Instant::now() + LOOK))?;

@@ -142,7 +142,7 @@ fn about_scenario(bundled: &BundledScenario) -> String {
     Scenario::read(Path::new(bundled.name)).map_or(String::new(), |scenario| scenario.about)
 }
 
-/// Adapter file of the system, and whether it is installed.
+/// A description of the system, and whether it is installed.
 fn about_system(system: &SystemEntry) -> String {
     let here = match (system.version)() {
         Ok(version) if version.is_empty() => format!("installed: {}", runner::host::commit()),

@@ -123,7 +123,7 @@ pub fn run(args: &MergeArgs) -> anyhow::Result<Tally> {
     Ok(tally)
 }
 
-/// Newest first.
+/// The earlier merged campaigns in `folder`, newest first.
 fn merged_nights(folder: &CampaignFolders) -> Vec<Merged> {
     let read = |night: CampaignFolder| {
         serde_json::from_slice(&std::fs::read(night.path.join(MERGED)).ok()?).ok()

@@ -1,4 +1,4 @@
-//! `report`: judges a recorded run again, and rewrites its report.
+//! `report`: checks a recorded run again, and rewrites its report.
 
 use std::path::PathBuf;
 

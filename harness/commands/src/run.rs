@@ -9,7 +9,7 @@ use runner::run::prepare::warnings::{options_without_effect, unread_replicas, wa
 use runner::run::start;
 use runner::run::{RunSpec, simulation};
 
-/// Makes one run, or several. Must be called while the process has one thread.
+/// Executes one run, or several. Must be called while the process has one thread.
 pub fn run(spec: RunSpec) -> anyhow::Result<Tally> {
     let mut run = ResolvedRun::resolve_own(spec)?;
     if run.spec.is_simulated() && run.spec.runs == 1 && simulation::is_inside() {

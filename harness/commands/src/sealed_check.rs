@@ -1,4 +1,4 @@
-//! `harness sealed-check`: makes pairs of runs with the same seed in simulations, under load, and
+//! `harness sealed-check`: a determinism check. Executes pairs of simulated runs with the same seed under CPU load, and
 //! compares their system calls.
 
 use std::ffi::OsString;
@@ -83,14 +83,14 @@ impl Drop for Load {
     }
 }
 
-/// Numbers of pairs.
+/// Counts the pairs of runs by their outcome.
 #[derive(Debug, Clone, Copy, Default)]
 struct Pairs {
     same: u32,
     different: u32,
-    /// Pairs that are the same, and whose runs have a failure.
+    /// Number of pairs whose runs are identical, and have a failure.
     failed: u32,
-    /// Pairs that are the same, but whose runs may have done too little to differ.
+    /// Number of pairs whose runs are identical, but may have done too little to differ.
     undecided: u32,
 }
 
@@ -115,8 +115,7 @@ impl Pairs {
     }
 }
 
-/// Makes the pairs. One whose runs differ counts as a violation. Must be called while the process has
-/// one thread.
+/// Executes the pairs. A pair whose runs differ counts as a violation. Must be called while the process has one thread.
 pub fn run(args: &SealedCheckArgs) -> anyhow::Result<Tally> {
     // Without `--adapter` the runs check the system, which may get its adapter after `--`.
     let resolve = |adapter| Subject::resolve(&args.system, Some(adapter), &args.out);
@@ -200,7 +199,7 @@ fn spec(args: &SealedCheckArgs, subject: Option<&Subject>, seed: u64) -> Result<
     RunSpec::from_words(spec.child_arguments()?.iter().chain(&args.more))
 }
 
-/// Runs that are the same need no folder.
+/// Removes the folder of a pair whose runs were identical.
 fn remove(folder: &Path) {
     // The user may delete what cannot be deleted here.
     let _ = own_files::clear(folder);

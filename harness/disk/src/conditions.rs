@@ -14,7 +14,7 @@ pub struct DiskConditions {
     pub write_errors: f64,
     /// Rate of fsyncs that fail with EIO; they drop the data that they should have written.
     pub sync_errors: f64,
-    /// Behaviour of the other fsyncs.
+    /// The behaviour of the fsyncs that do not fail.
     pub syncs: Syncs,
 }
 

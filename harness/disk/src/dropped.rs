@@ -11,7 +11,7 @@ use crate::inode::Inode;
 use crate::model::{DiskModel, PAGE};
 use crate::undo::FileQueue;
 
-/// Most dropped pages of a disk. Further ones were written before the error.
+/// Maximum number of dropped pages on a disk. Further pages count as written before the error.
 const PAGES_MAX: usize = 2048;
 
 /// A page that differs from its block on the disk.
@@ -20,11 +20,11 @@ struct Page {
     inode: Arc<Inode>,
     /// For each dropped byte, the byte on the disk.
     on_disk: Vec<Option<u8>>,
-    /// Whether the model ext4 would have written it since.
+    /// Whether the disk model ext4 would have written the page since.
     is_beyond_ext4: bool,
 }
 
-/// Dropped bytes that a power loss has taken.
+/// Dropped bytes that were lost in a power loss.
 pub(crate) struct DroppedRange {
     pub(crate) file: u64,
     /// The size of the file.
@@ -87,7 +87,7 @@ impl Dropped {
         self.0.extract_if(pages, is_saved).for_each(drop);
     }
 
-    /// Gives the files the bytes that the disk has.
+    /// Resets the dropped bytes of all files to what is really on the disk.
     pub(crate) fn revert(self) -> io::Result<Vec<DroppedRange>> {
         let mut reverted = Vec::new();
         for ((number, mut at), page) in self.0 {

@@ -48,18 +48,18 @@ impl Inode {
         self.handle.metadata()
     }
 
-    /// A path to it, for calls that take no descriptor.
+    /// A path to the inode, for system calls that take no descriptor.
     pub fn path(&self) -> PathBuf {
         let folder = DESCRIPTORS.get().map_or(Path::new("/proc/self/fd"), PathBuf::as_path);
         folder.join(self.handle.as_raw_fd().to_string())
     }
 
-    /// Opens it for reading and writing.
+    /// Opens the inode for reading and writing.
     pub fn open(&self) -> io::Result<File> {
         File::options().read(true).write(true).open(self.path())
     }
 
-    /// Whether all its names were removed.
+    /// Whether all names of the inode were removed.
     pub fn is_nameless(&self) -> io::Result<bool> {
         Ok(self.metadata()?.nlink() == 0)
     }

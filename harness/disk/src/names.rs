@@ -1,4 +1,4 @@
-//! Changes of names, and the order in which they depend on each other.
+//! Changes to directory entries (create, remove, rename), and the order in which they depend on each other.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -24,12 +24,12 @@ impl DirectoryEntry {
 /// A removed file or directory, which is kept in the lost folder until its removal is durable.
 #[derive(Debug, Clone)]
 pub(crate) struct Saved {
-    /// Its name in the lost folder.
+    /// The name of the file in the lost folder.
     pub(crate) name: OsString,
     pub(crate) inode: Arc<Inode>,
 }
 
-/// A change of names.
+/// A change to directory entries.
 #[derive(Debug)]
 pub(crate) enum NameChange {
     /// A new file, directory or link.
@@ -46,7 +46,7 @@ pub(crate) enum NameChange {
 }
 
 impl NameChange {
-    /// The names that it changes.
+    /// The directory entries that this change affects.
     pub(crate) fn entries(&self) -> impl Iterator<Item = &DirectoryEntry> {
         let (first, second) = match self {
             NameChange::Created { at } | NameChange::Removed { at, .. } => (at, None),
@@ -59,7 +59,7 @@ impl NameChange {
         self.entries().any(|entry| entry.directory.number == directory)
     }
 
-    /// Whether it changes this directory, or a name of this file.
+    /// Whether this change affects the directory with the inode `number`, or a name of the file with that inode.
     pub(crate) fn concerns(&self, number: u64) -> bool {
         let names_it = |entry: &DirectoryEntry| {
             Inode::find(&entry.directory, &entry.name).is_ok_and(|inode| inode.number == number)
@@ -69,7 +69,7 @@ impl NameChange {
             || self.entries().any(names_it)
     }
 
-    /// The file or directory that it removes.
+    /// The file or directory that this change removes.
     pub(crate) fn saved(&self) -> Option<Saved> {
         match self {
             NameChange::Created { .. } => None,
@@ -83,14 +83,14 @@ impl NameChange {
     }
 }
 
-/// The earlier changes without which some durable changes would make no sense. Changes are added
-/// from the latest to the earliest; those that are not needed can be reverted in that order.
+/// Tracks the earlier changes on which durable changes depend. Changes are added from the latest to the earliest, and
+/// those that are not needed can be reverted in that order.
 #[derive(Default)]
 pub(crate) struct Needed {
     entries: BTreeSet<(u64, OsString)>,
-    /// A directory is emptied before it is removed.
+    /// The removed directories, because a directory must be emptied before it is removed.
     removed: BTreeSet<u64>,
-    /// Moves of directories keep their order, or one could end up inside itself.
+    /// Whether a directory was moved. Such moves keep their order, or a directory could end up inside itself.
     moves_directory: bool,
 }
 

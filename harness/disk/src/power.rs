@@ -22,7 +22,7 @@ use crate::inode::Inode;
 use crate::model::{BeyondExt4, DiskModel};
 use crate::names::{DirectoryEntry, NameChange, Needed};
 use crate::report::{ByteRanges, FileLoss, LossReport, Paths};
-use crate::tear::{FileOutcome, Reverting};
+use crate::tear::{FileOutcome, FileRevert};
 use crate::tree::Tree;
 use crate::undo::{FileQueue, Flush, UndoLog};
 
@@ -31,7 +31,7 @@ pub const PROBE: &str = "probe";
 /// A name in the root of a disk that the harness creates and removes. It is in no report.
 pub const ROOM: &str = "room";
 
-/// Fate of the changes that were not synced.
+/// What a power loss does to the changes that were not synced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Unsynced {
     /// All are lost.
@@ -94,8 +94,8 @@ impl Tree {
                 DiskModel::Posix => 0..=count,
             };
             let outcome = match &mut rng {
-                None => Reverting::new(queue)?.lose_all()?,
-                Some(rng) => Reverting::new(queue)?.tear(survivors, log.model, rng)?,
+                None => FileRevert::new(queue)?.lose_all()?,
+                Some(rng) => FileRevert::new(queue)?.tear(survivors, log.model, rng)?,
             };
             loss.writes_kept += outcome.kept;
             loss.writes_torn += outcome.torn;
@@ -144,12 +144,11 @@ impl Tree {
         &self.last_loss
     }
 
-    /// Takes the changes out of the log that no program can notice: those of the harness, and those
-    /// of files without a name.
+    /// Removes the changes from the log that no program can notice: those of the harness, and those of unlinked files.
     fn leave_out_probes(&self, log: &mut UndoLog) -> io::Result<()> {
         let probe = Inode::find(&self.root, PROBE.as_ref()).ok();
         if let Some(mut queue) = probe.and_then(|probe| log.files.remove(&probe.number)) {
-            Reverting::new(&mut queue)?.lose_all()?;
+            FileRevert::new(&mut queue)?.lose_all()?;
         }
         log.files.retain(|_, queue| !queue.inode.is_nameless().unwrap_or(true));
         let is_room = |entry: &DirectoryEntry| {
@@ -192,7 +191,7 @@ impl Tree {
         Ok(outcome)
     }
 
-    /// Reverts one change. Returns the size of the file that goes with its name, if one does.
+    /// Reverts one change. If a file disappears with its name, returns the size of that file.
     fn undo_name(&mut self, change: &NameChange) -> io::Result<Option<u64>> {
         match change {
             // A directory takes its content with it, even durable files.
@@ -254,7 +253,7 @@ impl NamesOutcome {
     }
 }
 
-/// Draws the position before which the journal has reached the disk.
+/// Picks the random position up to which the journal has reached the disk.
 fn draw_cut(log: &UndoLog, rng: &mut ChaCha8Rng) -> u64 {
     let names = log.names.iter().map(|(sequence, _)| *sequence);
     let flushes = log.flushes.iter().filter(|flush| log.files.contains_key(&flush.file));
@@ -263,7 +262,7 @@ fn draw_cut(log: &UndoLog, rng: &mut ChaCha8Rng) -> u64 {
     cut.filter(|_| rng.random_ratio(2, 3)).unwrap_or(u64::MAX)
 }
 
-/// The numbers of changes that a file may keep on ext4, if its journal ends before `cut`.
+/// The range for the number of changes that a file may keep on ext4, if the journal ends before `cut`.
 fn survivors<'a>(
     queue: &FileQueue,
     flushes: impl Iterator<Item = &'a Flush>,
@@ -279,7 +278,7 @@ fn flushed<'a>(queue: &FileQueue, flushes: impl Iterator<Item = &'a Flush>, cut:
     own.map(|flush| flush.sequence + 1).fold(queue.flushed, u64::max)
 }
 
-/// Compares an outcome with the earliest cut through the journal that has all that survived.
+/// The parts of an outcome that ext4 does not allow, judged by the shortest journal prefix with all surviving changes.
 fn beyond_ext4(
     log: &UndoLog,
     files: &BTreeMap<u64, FileOutcome>,

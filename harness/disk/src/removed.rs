@@ -12,7 +12,7 @@ use nix::unistd::{Whence, lseek};
 use crate::dropped::pieces;
 use crate::model::PAGE;
 
-/// Most bytes that are read at once.
+/// Maximum number of bytes that are read at once.
 const CHUNK: u64 = 64 * PAGE;
 const ZEROS: [u8; PAGE as usize] = [0; PAGE as usize];
 
@@ -20,7 +20,7 @@ const ZEROS: [u8; PAGE as usize] = [0; PAGE as usize];
 #[derive(Debug, Default)]
 pub(crate) struct Removed {
     range: Range<u64>,
-    /// All other bytes of the range were zeros.
+    /// The non-zero parts of the range. All other bytes were zeros.
     parts: Vec<Part>,
 }
 

@@ -1,4 +1,4 @@
-//! The report of a power loss: the files, bytes and names that it took. Its size is limited.
+//! The report of a power loss: the files, bytes and names that were lost. Its size is limited.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -12,11 +12,11 @@ use crate::inode::Inode;
 use crate::model::DiskModel;
 use crate::names::DirectoryEntry;
 
-/// Most files in a report, and most names.
+/// Maximum number of files in a report, and of names.
 const ENTRIES_MAX: usize = 12;
-/// Most ranges of a file in a report.
+/// Maximum number of ranges per file in a report.
 const RANGES_MAX: usize = 4;
-/// Most characters of a path in a report.
+/// Maximum length of a path in a report, in characters.
 const PATH_CHARACTERS_MAX: usize = 120;
 
 /// The losses of one disk in one power loss.
@@ -30,7 +30,7 @@ pub struct LossReport {
     pub more_files: u64,
     /// The latest changes of names that were lost, in words.
     pub names: Vec<String>,
-    /// Number of further ones.
+    /// Number of lost changes of names beyond those in `names`.
     pub more_names: u64,
     /// The outcomes that [`DiskModel::Ext4`] does not allow, in words.
     pub beyond_ext4: Vec<String>,
@@ -39,11 +39,11 @@ pub struct LossReport {
 /// The losses of one file.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct FileLoss {
-    /// Its path on the disk.
+    /// The path of the file on the disk.
     pub path: String,
-    /// Its size before the power loss.
+    /// The size of the file before the power loss.
     pub size_before: u64,
-    /// Its size afterwards.
+    /// The size of the file after the power loss.
     pub size_after: u64,
     /// Bytes that were written, and not synced.
     pub unsynced: ByteRanges,
@@ -51,10 +51,10 @@ pub struct FileLoss {
     pub dropped: ByteRanges,
 }
 
-/// Some bytes of a file.
+/// A set of byte ranges in a file.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ByteRanges {
-    /// Their number.
+    /// The total number of bytes.
     pub bytes: u64,
     /// The first ranges, each with its first offset and the one after its end.
     pub ranges: Vec<(u64, u64)>,
@@ -122,7 +122,7 @@ impl Paths {
     }
 }
 
-/// A path as text of limited length. Its end tells most.
+/// A path as text of limited length. The end is kept, because it is the most informative part.
 fn shown(path: &Path) -> String {
     let text = path.to_string_lossy().replace(char::is_control, "?");
     match text.chars().count().saturating_sub(PATH_CHARACTERS_MAX) {

@@ -34,13 +34,13 @@ pub(crate) struct FileOutcome {
     pub(crate) torn: u64,
     /// Position of the first change of which something was lost.
     pub(crate) first_lost: Option<u64>,
-    /// Position of the last change that has left a trace.
+    /// Position of the last change that survived at least in part.
     pub(crate) last_kept: Option<u64>,
     pub(crate) beyond_ext4: BTreeSet<BeyondExt4>,
 }
 
 /// A file whose changes are being reverted.
-pub(crate) struct Reverting<'a> {
+pub(crate) struct FileRevert<'a> {
     file: File,
     changes: &'a [FileChange],
     size: u64,
@@ -58,12 +58,12 @@ enum Order {
     SizeFirst,
 }
 
-impl<'a> Reverting<'a> {
-    pub(crate) fn new(queue: &'a mut FileQueue) -> io::Result<Reverting<'a>> {
+impl<'a> FileRevert<'a> {
+    pub(crate) fn new(queue: &'a mut FileQueue) -> io::Result<FileRevert<'a>> {
         let file = queue.inode.open()?;
         let size = file.metadata()?.len();
         let outcome = FileOutcome { sizes: (size, size), ..FileOutcome::default() };
-        Ok(Reverting { file, changes: queue.changes.make_contiguous(), size, outcome })
+        Ok(FileRevert { file, changes: queue.changes.make_contiguous(), size, outcome })
     }
 
     /// Reverts all changes.
@@ -72,8 +72,8 @@ impl<'a> Reverting<'a> {
         Ok(self.outcome)
     }
 
-    /// Reverts a random part. The number of changes that leave a trace is within `survivors`, and
-    /// the least number survives completely.
+    /// Reverts a random part of the changes. The number of changes that survive at least in part is within `survivors`,
+    /// and the lower bound of that range survives completely.
     pub(crate) fn tear(
         mut self,
         survivors: RangeInclusive<usize>,
@@ -216,7 +216,7 @@ impl<'a> Reverting<'a> {
     }
 }
 
-/// Draws a multiple of `unit` inside a write, up to which it survives; none if it is lost as a whole.
+/// Picks a random multiple of `unit` inside a write, up to which the write survives. `None` if all of it is lost.
 fn border(change: &FileChange, unit: u64, rng: &mut ChaCha8Rng) -> Option<u64> {
     let Range { start, end } = change.range();
     let borders = start / unit + 1..end.div_ceil(unit);

@@ -35,7 +35,7 @@ use crate::undo::{FileChange, Moment, UndoLog};
 /// The number of the root directory, as FUSE requires it.
 pub const ROOT: u64 = 1;
 
-/// Most files that are remembered as truncated and still open.
+/// Maximum number of files that are remembered as truncated and still open.
 const TRUNCATED_MAX: usize = 1024;
 
 /// The files of one disk.
@@ -54,7 +54,7 @@ pub struct Tree {
     /// The number of the file [`PROBE`], once it exists.
     probe: Option<u64>,
     changes: u64,
-    /// Changes that became durable because of the limit.
+    /// Number of changes that became durable because the undo log was full.
     pub written_back: u64,
 }
 
@@ -212,7 +212,7 @@ impl Tree {
         self.look_up(parent, name)
     }
 
-    /// Records a new name. It may turn out that it was not created.
+    /// Records a new directory entry. The creation may still turn out to have failed.
     pub fn note_created(&mut self, directory: Arc<Inode>, name: &OsStr) {
         let at = DirectoryEntry { directory, name: name.to_owned() };
         self.name_changed(NameChange::Created { at });

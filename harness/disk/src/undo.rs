@@ -25,9 +25,9 @@ use crate::removed::Removed;
 
 /// Memory for a change, besides the bytes that it stores.
 const COST: usize = 128;
-/// Most bytes in the log.
+/// Maximum size of the undo log, in bytes.
 const COST_MAX: usize = 64 << 20;
-/// Most changed files and names in the log, each of which keeps descriptors open.
+/// Maximum number of changed files and names in the undo log. Each keeps descriptors open.
 const ENTRIES_MAX: usize = 4096;
 /// Age at which ext4 commits its journal: the mount option `commit`.
 const COMMIT_AGE: Duration = Duration::from_secs(5);
@@ -71,7 +71,7 @@ impl FileChange {
         self.offset..self.offset.saturating_add(self.written)
     }
 
-    /// Whether it changes the size or the blocks of the file, which ext4 does in its journal.
+    /// Whether this change affects the size or the blocks of the file, which ext4 records in its journal.
     pub(crate) fn is_journaled(&self) -> bool {
         self.written == 0
     }
@@ -82,7 +82,8 @@ impl FileChange {
         &self.old[index(part.start)..index(part.end)]
     }
 
-    /// Holes count, so that the moment of a write-back depends only on what the program did.
+    /// The size of this change in the undo log. Holes count, so that the time of a write-back depends only on what the
+    /// program did.
     fn cost(&self) -> usize {
         COST + self.old.len() + self.removed.length().min(COST_MAX as u64) as usize
     }

@@ -26,10 +26,10 @@ use crate::name_server::{NameServer, Zone};
 use crate::user::User;
 use crate::{Container, Image, ImageError};
 
-/// Longest request.
+/// Maximum size of a request, in bytes.
 const REQUEST_BYTES_MAX: u64 = 4 << 20;
-/// Longest wait for output before the process is checked again, in milliseconds. A process that it has
-/// left behind may keep its pipes open.
+/// Maximum wait for output before the process is checked again, in milliseconds. A process that it has left behind may
+/// keep its pipes open.
 const POLL_MS: u16 = 250;
 /// The status of a program that cannot be started, as in a shell.
 const CANNOT_START: i32 = 127;
@@ -39,13 +39,13 @@ const CANNOT_START: i32 = 127;
 pub struct LiveCommand {
     argv: Vec<String>,
     user: Option<User>,
-    /// Variables beside those of the container.
+    /// Environment variables in addition to those of the container.
     pub environment: Vec<(String, String)>,
-    /// By default that of the container.
+    /// The working directory; by default that of the container.
     pub working_folder: Option<String>,
-    /// A path in the container. With the extensions `stdout` and `stderr`, it names the files for its output.
+    /// A path in the container. With the extensions `stdout` and `stderr`, it names the files for the command's output.
     pub output: Option<PathBuf>,
-    /// Something that the agent answers itself, in place of a program.
+    /// A query that the agent answers itself, without starting a program.
     question: Option<Question>,
 }
 
@@ -62,11 +62,11 @@ enum Question {
 pub struct Ended {
     /// The exit code, or 128 + signal.
     pub status: i32,
-    /// The end of its stdout.
+    /// The end of the command's stdout.
     pub stdout: String,
-    /// The end of its stderr.
+    /// The end of the command's stderr.
     pub stderr: String,
-    /// Whether processes of its group still run.
+    /// Whether processes in the command's process group are still running.
     pub has_left_processes: bool,
 }
 
@@ -97,7 +97,7 @@ impl LiveCommand {
         LiveCommand { question: Some(Question::Traffic), ..LiveCommand::default() }
     }
 
-    /// The same for another user of the image. A container with only one user ignores that.
+    /// Runs the command as another user of the image. A container with only one user ignores that.
     pub fn as_user(self, image: &Image, user: &str) -> Result<LiveCommand, ImageError> {
         Ok(LiveCommand { user: Some(image.user(Some(user))?), ..self })
     }
@@ -147,7 +147,8 @@ fn list(folder: &Path) -> String {
     files.map(|file| format!("{}\n", file.file_name().display())).collect()
 }
 
-/// Attempts to connect, repetitions and keepalive probes do not count.
+/// The number of TCP segments with data that were sent. Connection attempts, retransmissions and keepalive probes do
+/// not count.
 fn sent_segments() -> Option<u64> {
     counter("/proc/net/netstat", "TcpExt:", "TCPOrigDataSent")
 }

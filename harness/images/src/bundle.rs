@@ -10,7 +10,7 @@ use tar::EntryType;
 use crate::limits::JSON_BYTES_MAX;
 use crate::{failed, paths, refuse};
 
-/// Most files of an archive that are looked at.
+/// Maximum number of files in an archive that are examined.
 const FILES_MAX: usize = 100_000;
 
 /// An opened folder or uncompressed archive.

@@ -27,18 +27,18 @@ use crate::manifest::Manifest;
 use crate::streams::{decompressed, digest_of, is_compressed};
 use crate::{Source, failed, layers, refuse};
 
-/// Time for which another process may unpack, and the pause between two looks.
+/// How long to wait for another process that unpacks an image, and (below) the polling interval.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(3600);
 const LOCK_INTERVAL: Duration = Duration::from_millis(100);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The folder, and the limit for the images in it.
+/// The image cache: its folder, and the size limit for the images in it.
 pub(crate) struct Cache {
     pub(crate) folder: PathBuf,
     pub(crate) mib_max: u64,
 }
 
-/// The right to write to the cache, with a folder that is removed at the end.
+/// The write lock of the cache, with a temporary folder that is removed at the end.
 struct Partial {
     folder: PathBuf,
     _lock: File,

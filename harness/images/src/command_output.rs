@@ -7,16 +7,16 @@ use std::path::PathBuf;
 
 use nix::poll::{PollFd, PollFlags, poll};
 
-/// The bytes at the beginning and at the end of an output that are kept.
+/// Number of bytes that are kept from the beginning, and (below) from the end, of an output.
 const HEAD_BYTES: usize = 96 << 10;
 const TAIL_BYTES: usize = 32 << 10;
 /// Enough reads to empty a full pipe.
 const LAST_READS_MAX: usize = 16;
 
 pub(crate) struct Output {
-    /// None once it has ended.
+    /// The pipe from the command. `None` once the output has ended.
     pub(crate) pipe: Option<io::PipeReader>,
-    /// Gets the beginning at once, because a kill of the container ends this process too.
+    /// The file for the output. It gets the beginning at once, because a kill of the container ends this process too.
     file: Option<PathBuf>,
     tail: Vec<u8>,
     total: usize,
@@ -59,8 +59,8 @@ impl Output {
         }
     }
 
-    /// Reads the rest without waiting, and returns the end. A thread drops the output of a process that
-    /// is left behind, which SIGPIPE would end.
+    /// Reads the rest without waiting, and returns the end. A thread discards the further output of a process that is
+    /// left behind, which SIGPIPE would otherwise end.
     pub(crate) fn finish(mut self) -> String {
         (0..LAST_READS_MAX).take_while(|_| self.read()).count();
         let unwritten = self.total.saturating_sub(HEAD_BYTES);

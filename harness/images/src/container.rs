@@ -1,4 +1,4 @@
-//! The surroundings of a program in an image, and the command that starts it there.
+//! The environment of a program in an image, and the command that starts it there.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -20,7 +20,7 @@ use crate::{
     sdk, users,
 };
 
-/// A folder of the machine that a container sees.
+/// A bind mount: a folder of the machine that is visible in a container.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Bind {
     /// Its absolute path in the container.
@@ -29,61 +29,62 @@ pub struct Bind {
     pub outside: PathBuf,
 }
 
-/// The surroundings of a program in an image. It shares the network and the processes of its caller.
+/// The environment of a program in an image. A container shares the network and the processes of its caller.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Container {
     pub(crate) image: PathBuf,
     pub(crate) user: User,
     /// The folder in which the program starts.
     pub working_folder: PathBuf,
-    /// Its variables; a later one replaces an earlier one.
+    /// The environment variables. A later one replaces an earlier one.
     pub environment: Vec<(String, String)>,
-    /// The folders of the machine, beside /dev, /proc and /sys.
+    /// The bind mounts, besides /dev, /proc and /sys.
     pub binds: Vec<Bind>,
-    /// The files that it gets before its program starts.
+    /// The files that are added to the container before its program starts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<AddedFile>,
-    /// A folder that keeps the changes to the image. Without one they end with the program.
+    /// The writable layer: a folder that keeps the changes to the image. Without one they are lost when the program
+    /// ends.
     pub layer: Option<PathBuf>,
-    /// Lines that its /etc/hosts has before those of the machine.
+    /// Lines for the container's /etc/hosts, which come before those of the machine.
     pub hosts: Vec<String>,
     /// Whether the program may create namespaces. Other processes then see its files under the paths
     /// that they have in the image, at which the machine has others.
     pub allows_namespaces: bool,
-    /// Whether it has the users of the machine, which needs [`has_all_users`](crate::has_all_users).
+    /// Whether the container has the users of the machine, which needs [`has_all_users`](crate::has_all_users).
     /// Otherwise its one user owns all files.
     #[serde(default)]
     pub has_all_users: bool,
-    /// Whether its files still need the owners that they have in the image.
+    /// Whether the container's files must still be given the owners that they have in the image.
     #[serde(default)]
     pub is_new: bool,
-    /// The paths of the binds that it cannot change.
+    /// The paths of the bind mounts that are read-only.
     #[serde(default)]
     pub read_only: Vec<PathBuf>,
     /// The paths of the binds whose files do not come from the image.
     #[serde(default)]
     pub foreign: Vec<PathBuf>,
-    /// Its root, if that is not the overlay.
+    /// The container's root folder on a node's disk, if the root is not the overlay.
     #[serde(default)]
     pub disk_root: Option<DiskRoot>,
-    /// The Unix socket on the machine at which it takes a [`LiveCommand`](crate::LiveCommand).
+    /// The Unix socket on the machine at which the container's agent takes a [`LiveCommand`](crate::LiveCommand).
     #[serde(default)]
     pub agent: Option<PathBuf>,
-    /// The names that its agent resolves. Without them it has the /etc/hosts of its caller.
+    /// The names that the agent resolves. Without them the container has the /etc/hosts of its caller.
     #[serde(default)]
     pub(crate) zone: Option<Zone>,
-    /// Whether it gets the files of [`sdk`].
+    /// Whether the container gets the files of [`sdk`].
     #[serde(default)]
     pub has_sdk_library: bool,
-    /// Whether it can write only to its binds.
+    /// Whether the container can write only to its bind mounts.
     #[serde(default)]
     pub has_read_only_root: bool,
-    /// The stdin of its program, if it has an agent; by default that of the caller.
+    /// The stdin of the program, if the container has an agent; by default that of the caller.
     #[serde(default)]
     pub stdin: Option<Stdin>,
     #[serde(default)]
     pub ulimits: Ulimits,
-    /// Those of [`Container::capabilities`] that it lacks.
+    /// The capabilities from [`Container::capabilities`] that the container does not get.
     #[serde(default)]
     pub dropped_capabilities: Vec<String>,
     /// The paths of the binds that a new tmpfs covers at each start.
@@ -129,12 +130,12 @@ impl Container {
         users::KEPT.into_iter().map(|(name, _)| name)
     }
 
-    /// Gives it a name server for these hosts. It needs an agent, and a network of its own.
+    /// Gives the container a DNS server for these hosts. That needs an agent, and a network of its own.
     pub fn resolve(&mut self, hosts: &Hosts) {
         self.zone = Some(Zone::new(hosts));
     }
 
-    /// Puts its user into a further group of the image.
+    /// Adds the container's user to a further group of the image.
     pub fn add_group(&mut self, image: &Image, group: &str) -> Result<(), ImageError> {
         self.user.groups.push(image.group(group)?);
         Ok(())
@@ -145,12 +146,12 @@ impl Container {
         self.has_sdk_library && path == Path::new(sdk::LIBRARY_LINK)
     }
 
-    /// Whether its user is root.
+    /// Whether the container's user is root.
     pub fn is_root(&self) -> bool {
         self.user.uid == 0
     }
 
-    /// Gives a file of the machine to its user, if that is not the owner of all files anyway.
+    /// Makes the container's user the owner of a file of the machine, unless that user owns all files anyway.
     pub fn give_to_user(&self, path: &Path) -> io::Result<()> {
         match self.has_all_users {
             true => std::os::unix::fs::chown(path, Some(self.user.uid), Some(self.user.gid)),
@@ -158,7 +159,8 @@ impl Container {
         }
     }
 
-    /// A program with its variables, for a process within it. By default it has its user.
+    /// The command for a process within the container, with its environment. By default it runs as the container's
+    /// user.
     pub(crate) fn program(
         &self,
         argv: &[impl AsRef<OsStr>],
@@ -185,15 +187,14 @@ impl Container {
         kernel_files::FOLDERS.iter().any(|folder| path.starts_with(folder))
     }
 
-    /// Shows a folder of the machine under its own path, unless that would hide files of the image.
+    /// Mounts a folder of the machine under its own path, unless that would hide files of the image.
     pub fn share(&mut self, image: &Image, folder: &Path) {
         if folder.is_absolute() && !has_files(image, folder) && !self.shares(folder) {
             self.binds.push(Bind { inside: folder.to_owned(), outside: folder.to_owned() });
         }
     }
 
-    /// Shows a folder of the machine as /tmp, unless that would hide files of the image or another
-    /// folder.
+    /// Mounts a folder of the machine as /tmp, unless that would hide files of the image or another folder.
     pub fn mount_tmp(&mut self, image: &Image, outside: PathBuf) {
         let inside = PathBuf::from(machine::TMP);
         if !has_files(image, &inside) && self.binds.iter().all(|bind| bind.inside != inside) {

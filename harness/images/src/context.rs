@@ -16,7 +16,7 @@ use crate::{Image, ImageError, Source, refuse, users};
 const VARIABLE: &str = "BREAKWATER_IMAGES";
 /// The variable with which a user chooses the folder for unpacked images.
 const CACHE_VARIABLE: &str = "BREAKWATER_IMAGE_CACHE";
-/// In the namespaces of a real run, /run is memory that ends with the run.
+/// The folder for writable layers. In the namespaces of a real run, /run is in memory and disappears with the run.
 const LAYERS: &str = "/run/layers";
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -26,7 +26,7 @@ struct Context {
     shared: Option<PathBuf>,
     /// The digest that each source must have.
     digests: BTreeMap<String, String>,
-    /// Whether containers can have all users. The first process decides that, outside of any world.
+    /// Whether containers can have all users. The first process decides that, outside of any simulation.
     has_all_users: Option<bool>,
     #[serde(skip)]
     loaded: BTreeMap<String, Arc<Image>>,
@@ -91,8 +91,7 @@ pub fn loaded() -> Vec<Arc<Image>> {
     CONTEXT.lock().loaded.values().cloned().collect()
 }
 
-/// Demands a digest for a source that is not loaded yet. If that image is unpacked, the source is not
-/// needed.
+/// Pins the digest of a source that is not loaded yet. If that image is already unpacked, the source is not needed.
 pub fn pin(source: &str, digest: &str) {
     CONTEXT.lock().digests.insert(source.to_owned(), digest.to_owned());
 }
@@ -102,8 +101,8 @@ pub fn environment() -> Option<(&'static str, String)> {
     CONTEXT.lock().variable()
 }
 
-/// The same for a process that sees the loaded and the pinned images in `cache`, and whose containers
-/// need the folder `shared`, which is memory.
+/// The variable for a child process that sees the loaded and the pinned images in `cache`, and whose containers need
+/// the in-memory folder `shared`.
 pub fn environment_within(cache: &Path, shared: &Path) -> Option<(&'static str, String)> {
     let loaded = loaded();
     let mut digests = CONTEXT.lock().digests.clone();

@@ -16,18 +16,18 @@ use crate::Image;
 /// The entries of the root that hold programs and settings, or that the launcher writes.
 const OF_THE_SYSTEM: [&str; 11] =
     ["bin", "boot", "etc", "lib", "lib32", "lib64", "libx32", "nix", "run", "sbin", "usr"];
-/// The launcher writes there, which must work on a full disk too.
+/// The folders that never go to the node's disk, because the launcher must be able to write there when that is full.
 pub(crate) const ALWAYS_MOUNTED: [&str; 2] = ["etc", "usr"];
 /// Largest single file that is copied. A mounted file cannot be renamed or removed.
 const FILE_BYTES_MAX: u64 = 256 << 20;
 /// Limits of a folder that is copied as a whole.
 const ENTRIES_MAX: usize = 100;
 const BYTES_MAX: u64 = 1 << 20;
-/// A larger folder is split into its entries, if it has no more than these and lies no deeper.
+/// A larger folder is split into its entries, if it has at most this many and is not nested too deeply.
 const SPLIT_ENTRIES_MAX: usize = 40;
 const SPLIT_DEPTH_MAX: usize = 2;
 
-/// The division of an image's files. All paths are relative to its root.
+/// Divides an image's files between the node's disk and the overlay. All paths are relative to the image's root.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct DiskRoot {
     /// The folder on the disk.
@@ -37,7 +37,7 @@ pub struct DiskRoot {
     /// The folders that the disk gets without their content, parents first.
     #[serde(skip)]
     pub folders: Vec<PathBuf>,
-    /// The files and folders of which it gets a copy.
+    /// The files and folders that are copied to the disk.
     #[serde(skip)]
     pub copied: Vec<PathBuf>,
 }
@@ -81,7 +81,8 @@ impl DiskRoot {
     }
 }
 
-/// A program stays in the image, where the tracer and debuggers find its symbols.
+/// Whether the file is data, and no executable. Executables stay in the image, where the tracer and debuggers find
+/// their symbols.
 fn is_data_file(place: &Path) -> io::Result<bool> {
     let metadata = place.metadata()?;
     if !metadata.is_file() || metadata.len() > FILE_BYTES_MAX {

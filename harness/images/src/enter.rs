@@ -34,8 +34,8 @@ const CANNOT_START: i32 = 127;
 pub(crate) const NAME_FILES: [&str; 3] = ["/etc/hosts", "/etc/resolv.conf", "/etc/hostname"];
 const LOOPBACK_HOSTS: &str = "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n";
 
-/// Starts the program if this process is a launcher. Returns an exit code if it does not, and none if
-/// it is no launcher. Must be called while the process has one thread.
+/// Starts the program if this process is a container launcher. Returns an exit code if that fails, and `None` if this
+/// process is no launcher. Must be called while the process has one thread.
 pub fn enter_if_asked() -> Option<i32> {
     let mut words = std::env::args_os().skip(1);
     words.next().filter(|word| word == LAUNCHER_ARGUMENT)?;
@@ -141,7 +141,7 @@ fn mount_files(container: &Container, names: [String; 3]) -> io::Result<()> {
     Ok(())
 }
 
-/// Takes away the rights that only the launcher has needed.
+/// Drops the privileges that only the launcher needed.
 fn restrict(container: &Container) -> io::Result<()> {
     let mut read_only = container.read_only.clone();
     read_only.retain(|path| !container.replaces(path));

@@ -21,7 +21,7 @@ const TRANSPORTS: [&str; 6] = [
 ];
 const SKOPEO: &str = "skopeo";
 
-/// A program that has an image.
+/// An installed tool (docker, podman or skopeo) that can provide an image.
 pub(crate) struct Exporter {
     program: &'static str,
     /// The name of the image, as the program takes it.
@@ -37,7 +37,7 @@ fn run(words: &[&str], timeout: Duration) -> Result<String, String> {
     stdout.map_err(|reason| format!("{} {}", words[0], output::one_line(&reason)))
 }
 
-/// skopeo refuses `docker://NAME:TAG@DIGEST`, in which the digest alone names the image.
+/// Removes the tag from `docker://NAME:TAG@DIGEST`, which skopeo refuses. The digest alone names the image.
 fn without_needless_tag(name: &str) -> String {
     let pinned = name.split_once('@').filter(|_| name.starts_with("docker://"));
     let shortened = pinned.and_then(|(tagged, digest)| {

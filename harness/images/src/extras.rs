@@ -33,7 +33,7 @@ pub struct HealthCheck {
 }
 
 impl Extras {
-    /// Those of the image in this folder; empty if an earlier release has unpacked it.
+    /// Reads the extras of the image in this folder. Empty if an earlier release has unpacked the image.
     pub(crate) fn read(folder: &Path) -> Extras {
         let json = std::fs::read(folder.join(FILE)).unwrap_or_default();
         serde_json::from_slice(&json).unwrap_or_default()

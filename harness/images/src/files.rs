@@ -18,9 +18,9 @@ const USUAL_MODE: u32 = 0o644;
 pub struct AddedFile {
     inside: PathBuf,
     source: PathBuf,
-    /// The place on the machine of the image's file with that path.
+    /// The path on the machine of the image's own file at that path.
     original: Option<PathBuf>,
-    /// Its permissions; by default those of the file that it replaces.
+    /// The file's permissions; by default those of the file that it replaces.
     pub mode: Option<u32>,
     /// Whether it also replaces a file that was written or changed earlier.
     pub rewrite: bool,
@@ -65,7 +65,7 @@ impl LoadedFile<'_> {
         self.write().map_err(failed(format!("write {}", inside.display())))
     }
 
-    /// Neither a kill nor a power loss leaves a part of the file.
+    /// Writes the file atomically, so that neither a kill nor a power loss leaves a part of it.
     fn write(&self) -> io::Result<()> {
         let AddedFile { inside, mode, .. } = self.file;
         let path = inside.canonicalize().unwrap_or_else(|_| inside.clone());

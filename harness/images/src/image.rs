@@ -42,33 +42,33 @@ impl Image {
         })
     }
 
-    /// The place from which it came.
+    /// The source from which the image came.
     pub fn source(&self) -> &Source {
         &self.source
     }
 
-    /// The digest of its configuration: `sha256:9f86d0...`.
+    /// The digest of the image's configuration: `sha256:9f86d0...`.
     pub fn digest(&self) -> &str {
         &self.digest
     }
 
-    /// Its folder in the cache.
+    /// The image's folder in the cache.
     pub fn folder(&self) -> &Path {
         &self.folder
     }
 
-    /// The folder with its files.
+    /// The folder with the image's files.
     pub fn root(&self) -> PathBuf {
         self.folder.join(ROOT)
     }
 
-    /// The place of one of its files on this machine; none if it has no such file.
+    /// The path on this machine of a file in the image. `None` if the image has no such file.
     pub fn find(&self, path: &Path) -> Option<PathBuf> {
         let path = Path::new(self.working_folder()).join(path);
         paths::resolve(&self.root(), &path).ok().filter(|place| place.exists())
     }
 
-    /// Whether it has a program at this path, or with this name on its PATH.
+    /// Whether the image has a program at this path, or with this name on its PATH.
     pub fn has_program(&self, name: &str) -> bool {
         let is_program = |path: &Path| {
             let metadata = self.find(path).and_then(|place| place.metadata().ok());
@@ -93,7 +93,7 @@ impl Image {
         self.config.cmd().as_deref().unwrap_or_default()
     }
 
-    /// The folders that it declares for data.
+    /// The volumes that the image declares.
     pub fn volumes(&self) -> &[String] {
         self.config.volumes().as_deref().unwrap_or_default()
     }
@@ -103,12 +103,12 @@ impl Image {
         self.config.stop_signal().as_deref().filter(|signal| !signal.is_empty())
     }
 
-    /// The command that tells whether its program works.
+    /// The image's health check.
     pub fn health_check(&self) -> Option<&HealthCheck> {
         self.extras().health_check.as_ref()
     }
 
-    /// The owner that its layers give the first of these folders that root does not own, as `USER:GROUP`.
+    /// The owner, as `USER:GROUP`, that the image's layers give the first of these folders that root does not own.
     pub fn owner_of<'a>(&self, folders: impl IntoIterator<Item = &'a str>) -> Option<String> {
         let owner = |folder: &str| self.extras().owners.get(Path::new(folder.trim_matches('/')));
         let owner = folders.into_iter().filter_map(owner).find(|owner| owner.uid != 0)?;
@@ -123,14 +123,14 @@ impl Image {
         self.config.working_dir().as_deref().filter(|folder| !folder.is_empty()).unwrap_or("/")
     }
 
-    /// Its variables; a later one replaces an earlier one.
+    /// The image's environment variables. A later one replaces an earlier one.
     pub(crate) fn environment(&self) -> Vec<(String, String)> {
         let own = self.config.env().iter().flatten().filter_map(|pair| pair.split_once('='));
         let all = [("PATH", USUAL_PATH)].into_iter().chain(own);
         all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
     }
 
-    /// The given user, or else its own.
+    /// The `given` user, or else the image's own user.
     pub(crate) fn user(&self, given: Option<&str>) -> Result<User, ImageError> {
         let text = given.or(self.config.user().as_deref()).unwrap_or_default();
         User::parse(text, &self.table("/etc/passwd"), &self.table("/etc/group"))

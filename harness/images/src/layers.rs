@@ -20,9 +20,9 @@ use crate::limits::Quota;
 use crate::streams::{TarStream, allow, decompressed};
 use crate::{failed, paths, refuse};
 
-/// The beginning of a name that removes the rest of it from the lower layers.
+/// The prefix of a whiteout file, which deletes the file with the rest of its name from the lower layers.
 const WHITEOUT: &[u8] = b".wh.";
-/// The rest of a name that empties its folder in the lower layers.
+/// The rest of the name of an opaque whiteout, which empties its folder in the lower layers.
 const OPAQUE: &[u8] = b".wh..opq";
 
 /// Applies a layer to `root`, and returns the digest of its content. Notes the owners that its files
@@ -83,7 +83,7 @@ fn remove(place: &Path) -> io::Result<()> {
 /// The changes of one layer.
 struct Changes<'a> {
     root: &'a Path,
-    /// Its entries and their parents, which its own whiteouts do not remove.
+    /// The layer's entries and their parents, which its own whiteouts do not remove.
     written: HashSet<PathBuf>,
 }
 

@@ -60,7 +60,7 @@ pub use tmpfs::TmpfsOptions;
 pub use ulimits::Ulimits;
 pub use written::{file_versions, written_folders};
 
-/// Endings that make a relative path out of a text that could be a name.
+/// File extensions that mark a text as a relative path, although it could be an image name.
 const ARCHIVE_ENDINGS: [&str; 5] = [".tar", ".tar.gz", ".tgz", ".tar.zst", ".oci"];
 
 /// The place from which an image comes.
@@ -120,7 +120,7 @@ impl From<ImageError> for io::Error {
     }
 }
 
-/// Puts the attempted action in front of an error.
+/// Returns a function that prefixes an error with the attempted action.
 fn failed<E: Into<io::Error>>(what: impl fmt::Display) -> impl FnOnce(E) -> io::Error {
     move |error| {
         let error: io::Error = error.into();

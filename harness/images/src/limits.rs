@@ -8,7 +8,7 @@ use crate::refuse;
 const SIZE_VARIABLE: &str = "BREAKWATER_IMAGE_MAX_MIB";
 const MIB_MAX: u64 = 16 << 10;
 const ENTRIES_MAX: u64 = 2_000_000;
-/// Largest manifest or configuration.
+/// Maximum size of a manifest or a configuration, in bytes.
 pub(crate) const JSON_BYTES_MAX: u64 = 8 << 20;
 
 /// Counts the files and bytes of an image while it is unpacked.

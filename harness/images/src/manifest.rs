@@ -18,7 +18,7 @@ use crate::{HealthCheck, failed, refuse};
 
 const MANIFEST: &str = "manifest.json";
 const INDEX: &str = "index.json";
-/// Most indexes that are read.
+/// Maximum number of image indexes that are read.
 const INDEXES_MAX: usize = 16;
 
 /// The parts of an image.

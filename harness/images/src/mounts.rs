@@ -65,7 +65,7 @@ pub(crate) fn make_read_only(mount_point: &Path) -> io::Result<()> {
     Ok(mount(NONE, mount_point, NONE, flags, NONE)?)
 }
 
-/// The same with all mounts below it, such as /sys/fs/cgroup.
+/// Makes a mount read-only, together with all mounts below it, such as /sys/fs/cgroup.
 pub(crate) fn make_tree_read_only(mount_point: &Path) -> io::Result<()> {
     let path = CString::new(mount_point.as_os_str().as_bytes())?;
     let attributes = libc::mount_attr {

@@ -64,8 +64,8 @@ impl Zone {
         self.datagrams.load(Ordering::Relaxed)
     }
 
-    /// The records of a name. The first address is random: with strict turns, a client that asks twice
-    /// for each request would use only one of two replicas.
+    /// The DNS records of a name. The first address is random: with strict round-robin, a client that resolves the name
+    /// twice for each request would use only one of two replicas.
     fn records(&self, name: &str) -> Vec<RData<'_>> {
         let addresses = self.addresses.get(name).into_iter().flatten();
         self.resolved.lock().unwrap_or_else(PoisonError::into_inner).extend(addresses.clone());
@@ -78,7 +78,7 @@ impl Zone {
         records
     }
 
-    /// None for bytes that are no query.
+    /// The response to a DNS query. `None` if the bytes are no query.
     fn answer(&self, query: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
         let query =
             Packet::parse(query).ok().filter(|query| !query.has_flags(PacketFlag::RESPONSE))?;

@@ -7,7 +7,7 @@ use std::path::{Component, Path, PathBuf};
 
 use crate::refuse;
 
-/// Most symbolic links in one path, as in Linux.
+/// Maximum number of symbolic links in one path, as in Linux.
 const LINKS_MAX: usize = 40;
 
 fn leaves_root<T>(path: &Path) -> io::Result<T> {

@@ -13,7 +13,8 @@ pub const CHANNELS: &str = "/dev/.breakwater/channels";
 pub const STOP_FAULTS: &str = "/dev/.breakwater/stop-faults";
 /// The path from which the SDKs load the library.
 pub(crate) const LIBRARY_LINK: &str = "/usr/lib/libvoidstar.so";
-/// Another path, or a tracer would take the symbols from the stub that the image may have.
+/// The real path of the library. It differs from the link, or a tracer would take the symbols from the stub that the
+/// image may have.
 const LIBRARY: &str = "/dev/.breakwater/libvoidstar.so";
 
 /// Must be called within the container, once it has its own /dev.

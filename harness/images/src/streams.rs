@@ -13,8 +13,8 @@ const ZSTD: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];
 const UNSUPPORTED: [(&str, &[u8]); 3] =
     [("xz", b"\xfd7zXZ\0"), ("bzip2", b"BZh91AY"), ("zip", b"PK\x03\x04")];
 const BUFFER_BYTES: usize = 256 << 10;
-/// Most bytes of a tar archive between the data of two files. The crate `tar` keeps long names and
-/// other attributes in memory.
+/// Maximum number of bytes in a tar archive between the data of two files. The crate `tar` keeps long names and other
+/// attributes in memory.
 const HEADER_BYTES_MAX: u64 = 1 << 20;
 
 pub(crate) fn is_compressed(beginning: &[u8]) -> bool {
@@ -78,7 +78,7 @@ fn digest_text(digest: Digest) -> String {
     digest.as_ref().iter().fold("sha256:".to_owned(), |text, byte| format!("{text}{byte:02x}"))
 }
 
-/// Such as `sha256:9f86d0...`.
+/// The digest of `bytes`, such as `sha256:9f86d0...`.
 pub(crate) fn digest_of(bytes: &[u8]) -> String {
     digest_text(ring::digest::digest(&SHA256, bytes))
 }

@@ -50,7 +50,7 @@ impl TmpfsOptions {
         }
     }
 
-    /// In a container with only one user, that user owns the folder.
+    /// Mounts the tmpfs at `place`. In a container with only one user, that user owns the folder.
     pub(crate) fn mount(&self, place: &Path, has_all_users: bool) -> io::Result<()> {
         let all = || self.0.iter().map(String::as_str);
         let is_owner = |option: &str| option.starts_with("uid=") || option.starts_with("gid=");

@@ -7,7 +7,7 @@ use std::process::Command;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use serde::{Deserialize, Serialize};
 
-/// `nproc` is missing, because it would count the user's processes on the whole machine.
+/// The supported resources. `nproc` is missing, because it would count the user's processes on the whole machine.
 const RESOURCES: [(&str, Resource); 14] = [
     ("core", Resource::RLIMIT_CORE),
     ("cpu", Resource::RLIMIT_CPU),
@@ -47,7 +47,7 @@ impl Ulimits {
         Ok(())
     }
 
-    /// The resources of which this process may have less, each with that amount.
+    /// The resources for which this process has a lower limit than requested, each with that limit.
     pub fn beyond_machine(&self) -> impl Iterator<Item = (&'static str, u64)> {
         self.given().filter_map(|(name, resource, [_, hard])| {
             let (_, most) = getrlimit(resource).ok()?;
@@ -61,7 +61,7 @@ impl Ulimits {
         })
     }
 
-    /// No hard limit is raised.
+    /// Sets the limits for `command`. No hard limit is raised.
     pub(crate) fn apply_to(&self, command: &mut Command) {
         for (_, resource, [soft, hard]) in self.given() {
             let set = move || {

@@ -26,8 +26,8 @@ pub(crate) const KEPT: [(&str, u32); 13] = [
     ("AUDIT_WRITE", 29),
     ("SETFCAP", 31),
 ];
-/// Those with which a run needs no user namespace, and the launcher can change ids: `CHOWN`,
-/// `DAC_OVERRIDE`, `SETGID`, `SETUID`, `SETPCAP`, `NET_ADMIN` and `SYS_ADMIN`.
+/// The capabilities with which a run needs no user namespace, and the launcher can change ids: `CHOWN`, `DAC_OVERRIDE`,
+/// `SETGID`, `SETUID`, `SETPCAP`, `NET_ADMIN` and `SYS_ADMIN`.
 const NEEDED: [u32; 7] = [0, 1, 6, 7, 8, 12, 21];
 /// Number of ids that images use.
 const IDS: u64 = 65_536;
@@ -56,7 +56,7 @@ pub(crate) fn is_in_first_namespace() -> bool {
     map.split_whitespace().eq(["0", "0", "4294967295"])
 }
 
-/// Takes all other capabilities, and those that are `dropped`, from the programs that this process executes.
+/// Drops all capabilities that are not in `KEPT`, and the `dropped` ones, for the programs that this process executes.
 pub(crate) fn limit_capabilities(dropped: &[String]) -> io::Result<()> {
     let kept = KEPT.into_iter().filter(|(name, _)| dropped.iter().all(|other| other != name));
     let kept = Vec::from_iter(kept.map(|(_, number)| number));

@@ -13,7 +13,7 @@ use crate::enter::NAME_FILES;
 /// The entries that a simulation itself has in /mnt, without their numbers.
 const OF_THE_WORLD: [&str; 8] =
     ["bin", "clock-", "etc", "home", "images", "run", "stand-in-", "tmp"];
-/// Most entries that are looked at.
+/// Maximum number of directory entries that are examined.
 const ENTRIES_MAX: usize = 200_000;
 /// Files of a layer up to this size are compared by their content.
 const COMPARED_BYTES_MAX: u64 = 256 << 10;

@@ -12,10 +12,10 @@ use crate::tracebacks::{Part, Tracebacks};
 pub const CAUSE: &str = "Caused by: ";
 /// Begins the line of an exception whose handler has raised the exception above.
 pub const CONTEXT: &str = "While handling: ";
-/// Most lines that are kept of an entry, and most characters of each line but the first.
+/// Maximum number of lines that are kept of an entry, and (below) of characters in each line but the first.
 pub(crate) const LINES_MAX: usize = 1_000;
 const LINE_MAX: usize = 1_000;
-/// Most lines of a message that stand between an error and its stack trace.
+/// Maximum number of message lines between an error and its stack trace.
 const MESSAGE_LINES_MAX: usize = 30;
 /// The beginnings of the lines of a report that are not indented.
 const HEADINGS: [&str; 13] = [
@@ -114,7 +114,7 @@ impl Entry {
         }
     }
 
-    /// Takes a line that has no level and no alarm, if the line can belong to this entry.
+    /// Appends a line that has no level and no alarm, if the line can belong to this entry. Returns whether it did.
     fn takes(&mut self, line: &str) -> bool {
         let is_go_function = self.has_goroutines && line.ends_with(')');
         let is_heading = HEADINGS.iter().any(|heading| line.starts_with(heading));

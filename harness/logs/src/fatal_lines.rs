@@ -8,7 +8,7 @@ pub const ABORTED: i32 = 134;
 /// The exit status of a Rust program whose main thread has panicked.
 const PANICKED: i32 = 101;
 
-/// The kind of a report.
+/// The kind of a crash report in a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Alarm {
     /// A line with the level fatal, critical or panic.
@@ -41,7 +41,7 @@ impl Alarm {
     }
 }
 
-/// The beginnings of lines.
+/// The line prefixes that begin a crash report.
 const STARTS: [(&str, Alarm); 13] = [
     ("panic: ", Alarm::Fatal),
     ("fatal error: ", Alarm::Fatal),
@@ -57,7 +57,7 @@ const STARTS: [(&str, Alarm); 13] = [
     ("SIGBUS: ", Alarm::Dump),
     ("SIGILL: ", Alarm::Dump),
 ];
-/// Parts of lines. A program may crash in the middle of a line of its own.
+/// Substrings that begin a crash report anywhere in a line, because a program may crash in the middle of a line.
 const PARTS: [(&str, Alarm); 28] = [
     ("corrupted size vs. prev_size", Alarm::Fatal),
     ("corrupted double-linked list", Alarm::Fatal),
@@ -95,7 +95,7 @@ const PARTS: [(&str, Alarm); 28] = [
 /// The functions of glibc that report a damaged heap, as in `free(): invalid size`.
 const HEAP_FUNCTIONS: &str = "malloc calloc realloc free munmap_chunk mremap_chunk malloc_consolidate \
                               tcache_thread_shutdown int_mallinfo __malloc_info _int_memalign";
-/// Each of those reports has one of these words.
+/// Each of glibc's reports of a damaged heap has one of these words.
 const HEAP_DAMAGE: [&str; 6] =
     ["invalid", "corrupt", "unaligned", "double free", "too many chunks", "mismatching"];
 

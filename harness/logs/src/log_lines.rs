@@ -9,7 +9,7 @@ use crate::log_colours::without_colours;
 /// Number of bytes that are kept of each end of a long line. Its start has the level, and a program
 /// that crashes in the middle of a line writes its message to the end.
 const KEPT: usize = 128 << 10;
-/// The same for readers that compare whole lines.
+/// Like `KEPT`, for readers that compare whole lines.
 const KEPT_OF_LONG: usize = 16 << 20;
 /// Stands for the middle of a long line.
 const GAP: &str = "…";

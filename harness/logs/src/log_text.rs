@@ -7,13 +7,13 @@ use serde_json::{Map, Value};
 use crate::log_colours::without_colours;
 use crate::log_level::LEVEL_FIELDS;
 
-/// The fields that may hold the message, an error, and what a reader does not need.
+/// The fields that may hold the message, and (below) an error, and details that a reader does not need.
 const MESSAGE_FIELDS: [&str; 4] = ["msg", "message", "@message", "event"];
 const ERROR_FIELDS: [&str; 2] = ["error", "err"];
 const OMITTED_FIELDS: [&str; 7] =
     ["t", "ts", "time", "timestamp", "@timestamp", "stack", "stacktrace"];
 
-/// Such as `fatal: discovery failed: no peers; member=n2`. Any other line only loses its colours.
+/// Formats a JSON line like `fatal: discovery failed: no peers; member=n2`. Any other line only loses its colours.
 pub fn log_text(line: &str) -> Cow<'_, str> {
     let line = without_colours(line);
     let fields = line.starts_with('{').then(|| serde_json::from_str(&line).ok()).flatten();

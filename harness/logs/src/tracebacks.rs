@@ -5,12 +5,12 @@ use crate::entries::{CAUSE, CONTEXT, Entry, LINES_MAX};
 use crate::fatal_lines::Alarm;
 use crate::log_lines::Line;
 
-/// Most lines of other threads that may stand between two lines of a traceback.
+/// Maximum number of lines from other threads between two lines of a traceback.
 const FOREIGN_LINES_MAX: usize = 8;
 /// Stands on both sides of the number of an exception in a group.
 const RULE: &str = "----------------";
 
-/// What a line is to the tracebacks.
+/// The role of a log line in the tracebacks.
 pub(crate) enum Part {
     Foreign,
     Inner,

@@ -24,23 +24,23 @@ const IN: &str = ", in ";
 /// Fewest nodes of a service whose files or members a fault may take.
 const REPLICAS_MIN: usize = 3;
 
-/// The nodes of one fault.
+/// The nodes that one fault acts on, in a system of several services.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Aim {
+pub(crate) struct FaultScope {
     pub(crate) nodes: Vec<NodeId>,
-    /// The nodes of other services that a partition may cut off from them.
+    /// The nodes of other services, which a partition may cut off from the fault's nodes.
     pub(crate) others: Vec<NodeId>,
-    /// The name of their group, if they have one.
+    /// The name of the group of the fault's nodes, if they have one.
     pub(crate) group: Option<String>,
 }
 
-/// The nodes that a kind of fault is for.
+/// The set of nodes from which a kind of fault chooses its targets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Reach {
     Group,
-    /// All that are not spared, unless its step names a service.
+    /// All nodes that are not exempt from the fault, unless its step names a service.
     Network,
-    /// Those that clients talk to, because the adapter file's operators and positions are theirs.
+    /// The nodes that clients talk to, because the adapter file's admin commands and positions apply to them.
     Served,
 }
 
@@ -133,23 +133,23 @@ impl Fault for InService {
     }
 }
 
-/// The state of a node when a fault is due.
+/// The state of a node when a fault is scheduled to begin.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Availability {
     Free,
-    /// Another fault has it.
+    /// Another fault holds the node.
     Held,
-    /// It has done its work.
+    /// The node has exited because its work is done.
     Finished,
 }
 
-impl Aim {
-    /// The error is the reason why the fault is skipped.
+impl FaultScope {
+    /// Chooses the nodes for a fault. The error is the reason why the fault is skipped.
     pub(crate) fn draw(
         planned: &PlannedFault,
         services: &[Service],
         availability: impl Fn(NodeId) -> Availability,
-    ) -> Result<Aim, String> {
+    ) -> Result<FaultScope, String> {
         let variant = planned.fault.variant();
         let (variant, named) = split_service(&variant);
         let nodes_of = |is_meant: &dyn Fn(&Service) -> bool| -> Vec<NodeId> {
@@ -169,7 +169,9 @@ impl Aim {
                 None if nodes.len() < planned.kind.nodes_min.into() => {
                     Err("too few nodes are eligible for this fault".to_owned())
                 }
-                None => Ok(Aim { nodes, others: Vec::new(), group: named.map(str::to_owned) }),
+                None => {
+                    Ok(FaultScope { nodes, others: Vec::new(), group: named.map(str::to_owned) })
+                }
             };
         }
         let is_for_everyone = reach(planned.kind) != Reach::Group
@@ -203,7 +205,7 @@ impl Aim {
             }
         };
         let name = group.map_or_else(String::new, |name| format!(" of {name}"));
-        let aim = Aim { nodes, others, group: group.map(str::to_owned) };
+        let aim = FaultScope { nodes, others, group: group.map(str::to_owned) };
         fits.then_some(aim)
             .ok_or_else(|| format!("too few nodes{name} are eligible for this fault"))
     }
@@ -214,7 +216,7 @@ mod tests {
     use super::*;
     use crate::fault::fault_kind;
 
-    /// The nodes and the others of a fault, with `db` on n1 to n3, a spared load on n4, and a proxy on n5.
+    /// The target nodes and the other nodes of a fault, with `db` on n1 to n3, an exempt load on n4, and a proxy on n5.
     fn aim(kind: &str, variant: &str, seed: u64) -> Result<[Vec<u16>; 2], String> {
         let service = |name: &str, nodes: &[u16]| {
             let mut service = Service::single(0);
@@ -233,7 +235,7 @@ mod tests {
         let fault = named.map_or(fault.clone(), |name| in_service(fault, name));
         let planned =
             PlannedFault { start: Duration::ZERO, stop: Duration::MAX, kind, fault, seed };
-        let aim = Aim::draw(&planned, &services, |_| Availability::Free)?;
+        let aim = FaultScope::draw(&planned, &services, |_| Availability::Free)?;
         Ok([aim.nodes, aim.others].map(|nodes| nodes.iter().map(|node| node.0).collect()))
     }
 

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::fault::{CLASSES, FAULTS};
 
-/// Faults that ask the same of a system, so that one defect shows under all of them. Milder classes
+/// A group of faults that make the same demands on a system, so that one defect shows under all of them. Milder classes
 /// come first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -15,9 +15,9 @@ pub enum FaultClass {
     Clock,
     /// Clients are paused.
     ClientPause,
-    /// An operator asks for snapshots.
+    /// An admin command forces snapshots.
     Snapshot,
-    /// An operator moves the leadership.
+    /// An admin command transfers the leadership.
     Transfer,
     /// A `[[fault]]` of the adapter file.
     Command,
@@ -53,7 +53,7 @@ impl FaultClass {
         })
     }
 
-    /// Such as `a power loss`.
+    /// The class as a phrase, such as `a power loss`.
     pub fn words(self) -> &'static str {
         match self {
             FaultClass::Outage => "an outage",

@@ -10,7 +10,7 @@ use platform::disk::Disk;
 use platform::{NodeId, Platform, PlatformError, ProcessState};
 use systems::{AdminAction, AdminError, ClockReading, FaultCommand, Members, Operator, OwnFault};
 
-use super::aim::Aim;
+use super::aim::FaultScope;
 use super::fault::ActiveFault;
 use super::footprint::Footprint;
 use super::holds::Holds;
@@ -23,7 +23,7 @@ use crate::spec::Amount;
 /// Timeout of network probes.
 pub(super) const PROBE_PATIENCE: Duration = Duration::from_millis(250);
 
-/// Reason of faults that cannot be attempted without operator commands.
+/// The reason for skipping faults that need admin commands, if the system has none.
 const NO_ADMIN: &str = "the system has no admin commands";
 
 /// The cluster as the nemesis controls it, besides the platform. Calls block, each for seconds at
@@ -42,7 +42,7 @@ pub trait NodeControl: Send + Sync {
         false
     }
 
-    /// Hears that a fault is about to begin.
+    /// Called just before a fault begins.
     fn note_fault(&self) {}
 
     /// The time that a node may take to end, if its adapter file says so.
@@ -74,7 +74,7 @@ pub trait NodeControl: Send + Sync {
         status == 1
     }
 
-    /// Notes that this node is down because of a fault, so that its end is no finding.
+    /// Records that this node is down because of a fault, so that its exit is no finding.
     fn excuse_end(&self, _node: NodeId) {}
 
     /// Whether the node answers clients.
@@ -98,7 +98,7 @@ pub trait NodeControl: Send + Sync {
         &[]
     }
 
-    /// Number of groups that operator commands reach; 0 if the system has no such commands.
+    /// Number of groups that admin commands reach; 0 if the system has no such commands.
     fn groups(&self) -> u32 {
         0
     }
@@ -133,7 +133,7 @@ pub trait NodeControl: Send + Sync {
         Err(no_admin("list the members"))
     }
 
-    /// Gives an operator command once. Returns an adapter file of its result.
+    /// Runs an admin command once. Returns a description of its result.
     fn administer(&self, _group: u32, action: AdminAction) -> Result<String, AdminError> {
         Err(no_admin(action))
     }
@@ -151,7 +151,7 @@ pub trait NodeControl: Send + Sync {
         PausableClients::default()
     }
 
-    /// Those of [`Self::own_faults`] that break something.
+    /// The faults of [`Self::own_faults`] that break something.
     fn fault_commands(&self) -> &[FaultCommand] {
         &[]
     }
@@ -161,7 +161,7 @@ pub trait NodeControl: Send + Sync {
         self.fault_commands().iter().cloned().map(OwnFault::from).collect()
     }
 
-    /// Gives an administrative command of the adapter file once. Returns an adapter file of its result.
+    /// Runs an administrative command of the adapter file once. Returns a description of its result.
     fn run_command(&self, _name: &str, _target: NodeId) -> Result<String, String> {
         Err(NO_ADMIN.to_owned())
     }
@@ -198,7 +198,7 @@ pub trait NodeControl: Send + Sync {
         Vec::new()
     }
 
-    /// Notes that a fault has begun at an event, perhaps before the first planned one.
+    /// Called when an event has triggered a fault, which may be before the first timed fault.
     fn note_strike(&self) {}
 }
 
@@ -237,7 +237,7 @@ impl Installed {
     }
 }
 
-/// Why a fault was not attempted; nothing is in force.
+/// The reason why a fault was not attempted. Nothing was injected.
 pub struct Skipped {
     pub(super) reason: String,
 }
@@ -260,13 +260,13 @@ pub struct FaultContext<'a> {
     /// The network, shared with the other faults.
     pub(super) network: &'a Arc<Network>,
     pub(super) control: &'a Arc<dyn NodeControl>,
-    /// The nodes among which it acts.
+    /// The nodes among which the fault chooses its targets.
     pub(super) nodes: &'a [NodeId],
-    /// Its place among several services; none if the system has only one.
-    pub(super) aim: Option<&'a Aim>,
-    /// The nodes that its step names, in ascending order; empty if the fault chooses them.
+    /// The nodes of the fault's service and of the other services. `None` if the system has only one service.
+    pub(super) aim: Option<&'a FaultScope>,
+    /// The nodes that the fault's step names, in ascending order; empty if the fault chooses them.
     pub(super) named: &'a [NodeId],
-    /// The strength that its step names.
+    /// The strength that the fault's step names.
     pub(super) amount: Option<Amount>,
     pub(super) holds: &'a Holds,
     /// The nodes that were damaged or missed a change of members, until they are seen to catch up.
@@ -280,14 +280,14 @@ pub struct FaultContext<'a> {
 }
 
 impl FaultContext<'_> {
-    /// The leader among its nodes. Any of them stands in for that of a service whose leader is not known.
+    /// The leader among the fault's nodes. If a service has no known leader, any of its nodes stands in.
     pub(super) fn leader(&self) -> Option<NodeId> {
         let drawn =
             || self.nodes.get(self.plan.get(self.index)?.seed as usize % self.nodes.len()).copied();
         self.known_leader().or_else(|| self.aim.and_then(|_| drawn()))
     }
 
-    /// The same without a stand-in, so that no adapter file calls a stateless replica the leader.
+    /// Like `leader`, but without a stand-in, so that no description calls a stateless replica the leader.
     pub(super) fn known_leader(&self) -> Option<NodeId> {
         match self.aim {
             None => self.control.leader(),
@@ -300,7 +300,7 @@ impl FaultContext<'_> {
         self.holds.by_others(self.index)
     }
 
-    /// The node that the step before has hit.
+    /// The node that the previous step has hit.
     pub(super) fn same_node(&self) -> Result<NodeId, String> {
         self.sequence
             .same_node(self.index)
@@ -345,12 +345,12 @@ impl FaultContext<'_> {
         holders.filter_map(|index| Some(self.plan.get(index)?.fault.footprint(self.nodes.len())))
     }
 
-    /// The nodes that must catch up before a fault takes another copy.
+    /// The nodes that must catch up before a fault may destroy another copy of the data.
     pub(super) fn behind(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
         self.behind.lock()
     }
 
-    /// Fails if the system has no operator commands.
+    /// Fails if the system lacks these admin commands.
     pub(super) fn check_admin(&self, operator: Operator) -> Result<(), String> {
         if self.control.groups() == 0 {
             Err(NO_ADMIN.to_owned())
@@ -361,8 +361,8 @@ impl FaultContext<'_> {
         }
     }
 
-    /// Nanoseconds since the run began. A fault of one signal or setting reads it right after that,
-    /// before it probes. One whose steps take time reads it before the first step.
+    /// Nanoseconds since the run began. A fault that is a single signal or setting reads the time right after it,
+    /// before it probes. A fault whose steps take time reads it before the first step.
     pub(super) fn now(&self) -> u64 {
         self.began.elapsed().as_nanos() as u64
     }

@@ -29,7 +29,7 @@ pub(super) struct FakeCluster {
     next_pid: AtomicI32,
     /// Nodes that were wiped and have not joined since.
     pub(super) wiped: Mutex<BTreeSet<NodeId>>,
-    /// Whether every operator command fails.
+    /// Whether every admin command fails.
     pub(super) refuses: AtomicBool,
     /// Whether no node catches up.
     pub(super) lags: AtomicBool,

@@ -24,8 +24,8 @@ use super::faults::{
 use super::footprint::Footprint;
 use super::record::FaultRecord;
 
-/// A row is `KIND: FaultClass, Naming;`. These are no fields of [`FaultKind`], because programs
-/// may construct that type.
+/// Declares the table of faults. A row is `KIND: FaultClass, Naming;`. These are not fields of [`FaultKind`], because
+/// other programs may construct that type.
 macro_rules! kinds {
     ($($kind:ident: $class:ident, $naming:ident;)*) => {
         /// All kinds of fault.
@@ -114,7 +114,7 @@ pub enum Requirement {
     Clock,
     /// Operation timeouts that allow for the pauses of clients.
     Clients,
-    /// Commands for the fault in the adapter's file.
+    /// Commands for the fault in the adapter file.
     Commands,
 }
 
@@ -132,13 +132,13 @@ pub trait Fault: fmt::Debug + Send + Sync {
     /// Name of the variant, unique in its kind, as written in scenarios: `leader, incoming`.
     fn variant(&self) -> String;
 
-    /// The parts of a cluster of this size that it takes and needs; by default none.
+    /// The resources that the fault occupies and needs in a cluster of this size; by default none.
     fn footprint(&self, _nodes: usize) -> Footprint {
         Footprint::default()
     }
 
-    /// For a staged variant, which is a sequence of steps: the time that it needs. A drawn plan has
-    /// it only where it gets that time without any other fault.
+    /// For a multi-step variant, the time that it needs. A random plan uses it only where it gets that time without any
+    /// other fault.
     fn length_min(&self) -> Option<Duration> {
         None
     }

@@ -14,27 +14,27 @@ use std::time::Duration;
 
 use crate::plan::PlannedFault;
 
-/// Time for a fault and its probe, before another one may disturb them.
+/// Time for a fault and its probe, before another fault may disturb them.
 const HEAD_START: Duration = Duration::from_millis(500);
 /// Time between the heal of a fault and the start of one that it would prevent.
 const GAP: Duration = Duration::from_millis(50);
-/// A fault that would become shorter is left out.
+/// Minimum length of a fault. A fault that would become shorter is left out.
 pub(crate) const LENGTH_MIN: Duration = Duration::from_millis(200);
 
-/// The parts of the cluster that a fault takes, and those that it needs at its start.
+/// The parts of the cluster that a fault occupies, and those that it needs at its start.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Footprint {
-    /// Number of nodes that it holds.
+    /// Number of nodes that the fault holds.
     pub(crate) nodes: usize,
-    /// Whether it cuts or shapes links.
+    /// Whether the fault cuts or shapes links.
     pub(crate) changes_links: bool,
-    /// Whether it damages the data of nodes.
+    /// Whether the fault damages the data of nodes.
     pub(crate) damages: bool,
     pub(crate) needs: Needs,
 }
 
-/// The condition under which a fault can be installed and confirmed. Of faults that start together,
-/// those with an earlier variant go first.
+/// The condition under which a fault can be installed and confirmed. Faults that start together are installed in the
+/// order of this enum.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Needs {
     /// A leader with a majority, also without the fault's own nodes.
@@ -50,12 +50,12 @@ pub(crate) enum Needs {
 }
 
 impl Footprint {
-    /// A fault that holds so many nodes.
+    /// A fault that holds this number of nodes.
     pub(crate) fn holding(nodes: usize) -> Footprint {
         Footprint { nodes, needs: Needs::FreeNode, ..Footprint::default() }
     }
 
-    /// A fault that holds so many nodes, and damages the data of some.
+    /// A fault that holds this number of nodes, and damages the data of some.
     pub(crate) fn damaging(nodes: usize) -> Footprint {
         Footprint { damages: true, ..Footprint::holding(nodes) }
     }
@@ -64,7 +64,7 @@ impl Footprint {
         Footprint { changes_links: true, needs, ..Footprint::default() }
     }
 
-    /// A fault that gives operator commands, and removes so many members.
+    /// A fault that runs admin commands, and removes this number of members.
     pub(crate) fn of_operator(nodes: usize) -> Footprint {
         Footprint { nodes, needs: Needs::Leader, ..Footprint::default() }
     }
@@ -78,7 +78,7 @@ impl Footprint {
         self.needs == Needs::Leader && self.nodes > 0
     }
 
-    /// Whether it leaves fewer copies of the data.
+    /// Whether the fault leaves fewer copies of the data.
     pub(crate) fn takes_copies(self) -> bool {
         self.damages || self.changes_members()
     }
@@ -87,12 +87,12 @@ impl Footprint {
         self.nodes > 0 || self.changes_links
     }
 
-    /// Whether it needs a leader or undisturbed links at its start.
+    /// Whether the fault needs a leader or undisturbed links at its start.
     pub fn needs_calm(self) -> bool {
         self.needs < Needs::FreeNode || self.damages
     }
 
-    /// Whether it cannot begin while these faults are active.
+    /// Whether the fault cannot begin while the `others` are active.
     pub fn is_prevented_by(self, others: &[Footprint], cluster: usize) -> bool {
         // A damaged node may need a majority of intact members to repair itself.
         let collides = |other: &Footprint| other.takes_copies() && (self.damages || other.damages);

@@ -10,7 +10,7 @@ use platform::NodeId;
 pub(crate) struct Holds {
     /// The held nodes, by the index of their fault in the plan.
     nodes: Mutex<BTreeMap<usize, Vec<NodeId>>>,
-    /// The faults that are pauses at events.
+    /// The faults that are event-triggered pauses.
     stalls: Mutex<BTreeSet<usize>>,
     /// For each fault, those of its nodes that another one has taken over.
     taken_over: Mutex<BTreeMap<usize, BTreeSet<NodeId>>>,
@@ -35,7 +35,7 @@ impl Holds {
         self.take_over(fault, |_| false, choose)
     }
 
-    /// The same, but the nodes of the faults that `yields` accepts count as free.
+    /// Like `take`, but the nodes of the faults that `yields` accepts count as free.
     pub(crate) fn take_over(
         &self,
         fault: usize,
@@ -57,7 +57,7 @@ impl Holds {
         self.taken_over.lock().get(&fault).is_some_and(|nodes| nodes.contains(&node))
     }
 
-    /// Notes that a fault is a pause at an event.
+    /// Records that a fault is an event-triggered pause.
     pub(crate) fn note_stall(&self, fault: usize) {
         self.stalls.lock().insert(fault);
     }

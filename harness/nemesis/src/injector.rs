@@ -11,7 +11,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 use systems::service::Service;
 
-use super::aim::{Aim, Availability};
+use super::aim::{Availability, FaultScope};
 use super::context::{FaultContext, Installed, NodeControl, Observation, Skipped};
 use super::fault::ActiveFault;
 use super::holds::Holds;
@@ -45,8 +45,8 @@ pub struct Injector {
     behind: Mutex<BTreeSet<NodeId>>,
     /// Empty if all nodes are alike.
     services: Vec<Service>,
-    /// The nodes of each fault of the plan among those services, once it is due.
-    aims: Vec<OnceLock<Aim>>,
+    /// For each fault of the plan, its nodes among the services. Set when the fault is scheduled to begin.
+    aims: Vec<OnceLock<FaultScope>>,
     /// The faults in force, by their index in the plan. One that is being healed is not among them.
     active: Mutex<BTreeMap<usize, Active>>,
 }
@@ -58,7 +58,7 @@ struct Active {
     is_deferred: bool,
 }
 
-/// Rounds of healing at the end of a run: a fault may have to wait for others to heal.
+/// Maximum number of healing rounds at the end of a run. A fault may have to wait for others to heal.
 const FINAL_ROUNDS_MAX: u32 = 4;
 
 impl Injector {
@@ -94,7 +94,7 @@ impl Injector {
         self
     }
 
-    /// Lets each fault act among the nodes of these services that it is for.
+    /// Restricts each fault to the nodes of those `services` to which it applies.
     #[must_use]
     pub fn among(mut self, services: Vec<Service>) -> Injector {
         self.services = services;
@@ -102,7 +102,7 @@ impl Injector {
     }
 
     /// Chooses the nodes of a fault, if the system has services.
-    fn aim(&self, index: usize) -> Result<Option<&Aim>, String> {
+    fn aim(&self, index: usize) -> Result<Option<&FaultScope>, String> {
         if self.services.is_empty() {
             return Ok(None);
         }
@@ -112,7 +112,7 @@ impl Injector {
             false if self.control.has_finished(node) => Availability::Finished,
             false => Availability::Free,
         };
-        let aim = Aim::draw(&self.plan[index], &self.services, availability)?;
+        let aim = FaultScope::draw(&self.plan[index], &self.services, availability)?;
         Ok(Some(self.aims[index].get_or_init(|| aim)))
     }
 
@@ -147,7 +147,7 @@ impl Injector {
         records
     }
 
-    /// Short adapter files of the active faults.
+    /// Short descriptions of the active faults.
     pub fn in_force(&self) -> Vec<String> {
         self.active().values().map(|active| active.record.description.clone()).collect()
     }

@@ -31,12 +31,12 @@ struct Claims {
 #[derive(Debug, Clone, Default)]
 struct LinkEffects {
     cut: BTreeSet<Link>,
-    /// It has conditions too.
+    /// A link whose packets are held back. That link must have an entry in `conditions` too.
     held: Option<Link>,
     conditions: BTreeMap<Link, LinkConditions>,
 }
 
-/// One fault's share in the network. Dropping it undoes its effects.
+/// One fault's changes to the network. Dropping the claim undoes them.
 #[must_use = "the effects of a claim end when it is dropped"]
 pub(super) struct NetworkClaim {
     network: Arc<Network>,

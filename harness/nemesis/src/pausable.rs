@@ -45,7 +45,7 @@ struct State {
     stopped_since: Option<Instant>,
     /// Whether the client was paused when it last tried to continue.
     is_held: bool,
-    /// Number of its open operations, with those of its spares.
+    /// Number of the client's open operations, including those of its extra clients.
     open: usize,
     /// Number of operations that the client has completed.
     ended: u64,

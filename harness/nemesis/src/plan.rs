@@ -29,7 +29,7 @@ pub struct PlanOptions {
     pub keep_quorum: bool,
     /// The order and the overlap of the faults.
     pub program: Program,
-    /// Most faults in force at the same time.
+    /// Maximum number of faults that are active at the same time.
     pub at_once_max: u8,
     /// The seed, which makes the plan repeatable.
     pub seed: u64,
@@ -38,15 +38,15 @@ pub struct PlanOptions {
 /// A planned fault. Times count from the start of the run.
 #[derive(Debug, Clone)]
 pub struct PlannedFault {
-    /// Time at which it is installed.
+    /// Time at which the fault is installed.
     pub start: Duration,
-    /// Time at which it is healed.
+    /// Time at which the fault is healed.
     pub stop: Duration,
-    /// Its kind.
+    /// The kind of fault.
     pub kind: &'static FaultKind,
     /// The variant of the kind.
     pub fault: Arc<dyn Fault>,
-    /// Seed for its targets. Each fault has its own, so that others can be left out of the plan.
+    /// The seed for choosing the fault's targets. Each fault has its own, so that others can be left out of the plan.
     pub seed: u64,
 }
 
@@ -57,9 +57,9 @@ const LEAD_OUT: Duration = Duration::from_secs(2);
 pub const MARGIN: Duration = Duration::from_secs(5);
 /// Probability of another fault in the same window of a mix, if several kinds are requested.
 const ANOTHER_FAULT_PROBABILITY: f64 = 0.25;
-/// Share of the faults with room for a staged variant that get one.
+/// The fraction of the faults with enough time for a multi-step variant that get one.
 const STAGED_SHARE: f64 = 0.5;
-/// Time without faults before and after a staged variant.
+/// Time without faults before and after a multi-step variant.
 const STAGED_MARGIN: Duration = Duration::from_secs(2);
 
 /// Order and overlap of the faults of a run.
@@ -75,7 +75,7 @@ pub enum Program {
     Swarm,
 }
 
-/// Draws the faults of a run, sorted by start time. None starts under faults that would prevent it.
+/// Draws the faults of a run, sorted by start time. No fault starts while other faults would prevent it.
 pub fn plan(options: &PlanOptions) -> Vec<PlannedFault> {
     if options.kinds.is_empty() {
         return Vec::new();
@@ -91,8 +91,8 @@ pub fn plan(options: &PlanOptions) -> Vec<PlannedFault> {
     faults
 }
 
-/// Gives some of the faults that have the cluster to themselves a staged variant of their kind. `faults`
-/// must be sorted by start time.
+/// Gives some of the faults that overlap with no other fault a multi-step variant of their kind. `faults` must be
+/// sorted by start time.
 fn stage(faults: &mut [PlannedFault], options: &PlanOptions, rng: &mut ChaCha8Rng) {
     for &kind in &options.kinds {
         let mut deck = ShuffledVariants::new(kind, options, |fault| fault.length_min().is_some());
@@ -143,8 +143,8 @@ impl<'a> Drawing<'a> {
         }
     }
 
-    /// Most faults in force at the same time. Only one if a quorum must be left, since two faults
-    /// together may take it.
+    /// Maximum number of simultaneous faults. Only one if a quorum must be left, since two faults together may break
+    /// it.
     fn at_once_max(&self) -> usize {
         match (self.options.program, self.options.keep_quorum) {
             (Program::Single, _) | (_, true) => 1,

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
-/// The reason in the record of a fault that was due in such a period.
+/// The reason in the record of a fault that was scheduled during a fault-free period.
 pub(crate) const REASON: &str = "a program had asked for a period without faults";
 const HEAL_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -31,7 +31,7 @@ pub(crate) struct Permit<'a> {
 }
 
 impl QuietPeriods {
-    /// None during a quiet period.
+    /// Permits a fault to begin. `None` during a fault-free period.
     pub(crate) fn permit(&self, index: usize, heal: Weak<Sender<()>>) -> Option<Permit<'_>> {
         let mut state = self.state.lock();
         if state.until.is_some_and(|until| Instant::now() < until) {

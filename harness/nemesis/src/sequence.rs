@@ -24,7 +24,7 @@ use crate::plan::PlannedFault;
 use crate::quiet::{self, QuietPeriods};
 use crate::record::{FaultOutcome, FaultRecord, OPTIONAL};
 
-/// Least time between the planned end of an episode and the start of the next one.
+/// Minimum time between the planned end of an episode and the start of the next one.
 pub const EPISODE_GAP: Duration = Duration::from_millis(500);
 
 /// The parameter of a record with the nanoseconds by which its episode was postponed.
@@ -33,7 +33,7 @@ const POSTPONED: &str = "postponed";
 /// The reason in the record of a step whose run ended before its episode.
 pub const NEVER_DUE: &str = "its episode never began";
 
-/// The time by which a fault was due later than its step says.
+/// The time by which a fault was postponed from the time in its step.
 pub fn postponement(record: &FaultRecord) -> Duration {
     Duration::from_nanos(record.parameters[POSTPONED].as_u64().unwrap_or(0))
 }
@@ -46,13 +46,13 @@ pub fn awaits_leader(plan: &[PlannedFault]) -> bool {
 /// Steps whose planned times overlap, or nearly so.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Episode {
-    /// The planned start of its first step.
+    /// The planned start of the episode's first step.
     pub start: Duration,
-    /// The names of its kinds of fault.
+    /// The names of the episode's kinds of fault.
     pub kinds: Vec<&'static str>,
 }
 
-/// The end of all faults that have begun so far.
+/// Marks the moment at which all faults that have begun so far were healed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Healed {
     /// The time of the last heal.
@@ -62,14 +62,14 @@ pub struct Healed {
 /// The dependencies between the steps of a run. The default has none.
 #[derive(Debug, Default)]
 pub struct Sequence {
-    /// By the index of their records: the timed steps, and then those at events.
+    /// The steps, by the index of their records: first the timed steps, and then the event-triggered ones.
     steps: Vec<Step>,
     /// Empty for a run without episodes.
     episodes: Vec<Episode>,
     state: Mutex<State>,
     changed: Condvar,
     unconfirmed: watch::Sender<Option<Healed>>,
-    /// The same as `changed`, for tasks.
+    /// Like `changed`, but wakes async tasks.
     changes: watch::Sender<()>,
     pub(crate) quiet: QuietPeriods,
 }
@@ -78,9 +78,9 @@ pub struct Sequence {
 struct Step {
     start: Duration,
     episode: usize,
-    /// The step whose node it takes.
+    /// The previous step, if this step targets that step's node.
     before: Option<usize>,
-    /// Its index in the tracer, if it waits for an event.
+    /// The step's index in the tracer, if it waits for an event.
     strike: Option<usize>,
 }
 
@@ -91,7 +91,7 @@ struct State {
     admitted: Vec<bool>,
     /// For each of those episodes, the time by which it was postponed.
     delays: Vec<Duration>,
-    /// In a paced run, the time by which each step that has begun was postponed.
+    /// In a run with adaptive timing, the time by which each step that has begun was postponed.
     paced: BTreeMap<usize, Duration>,
     /// The last heal, until the recovery from it is confirmed.
     unconfirmed: Option<Healed>,
@@ -99,12 +99,12 @@ struct State {
 }
 
 impl State {
-    /// An episode that is not decided yet has the delay so far.
+    /// The time by which an episode is postponed. One that is not decided yet has the delay so far.
     fn delay(&self, episode: usize) -> Duration {
         self.delays.get(episode).or(self.delays.last()).copied().unwrap_or_default()
     }
 
-    /// A step that has not begun has the delay so far.
+    /// The time by which a step is postponed. One that has not begun has the delay so far.
     fn pace(&self, index: usize) -> Duration {
         self.paced.get(&index).or(self.paced.values().max()).copied().unwrap_or_default()
     }
@@ -115,7 +115,7 @@ struct Progress {
     is_armed: bool,
     has_begun: bool,
     is_over: bool,
-    /// The first node that it hit.
+    /// The first node that the step hit.
     node: Option<NodeId>,
 }
 
@@ -234,7 +234,7 @@ impl Sequence {
         self.state.lock().delay(position)
     }
 
-    /// Notes that a paced run begins a timed step so much later than planned.
+    /// Records that a run with adaptive timing begins a timed step `delay` later than planned.
     pub fn postpone_step(&self, index: usize, delay: Duration) {
         self.state.lock().paced.insert(index, delay);
     }
@@ -266,7 +266,7 @@ impl Sequence {
         state.unconfirmed.is_none() && self.is_calm(state)
     }
 
-    /// Has a value while no fault is in force or due, and the recovery is not confirmed yet.
+    /// A channel that has a value while no fault is active or pending, and the recovery is not confirmed yet.
     pub fn unconfirmed(&self) -> watch::Receiver<Option<Healed>> {
         self.unconfirmed.subscribe()
     }
@@ -278,8 +278,8 @@ impl Sequence {
         self.advance(&mut state);
     }
 
-    /// Heals all faults of a run that `began` at this time, and skips those that are due before `until`.
-    /// Returns whether the heal came in time.
+    /// Heals all faults of a run that `began` at this time, and skips those scheduled before `until`. Returns whether
+    /// the heal came in time.
     pub fn stop_faults(&self, began: Instant, until: Instant) -> bool {
         let due = self
             .steps
@@ -291,7 +291,7 @@ impl Sequence {
         self.quiet.begin(until)
     }
 
-    /// Whether a step takes the node of the one before, so that its times are not the planned ones.
+    /// Whether a step targets the node of the previous step, so that its times are not the planned ones.
     pub(crate) fn follows_another(&self, index: usize) -> bool {
         self.steps.get(index).is_some_and(|step| step.before.is_some())
     }
@@ -395,7 +395,7 @@ impl Sequence {
         }
     }
 
-    /// Arms or gives up the steps at events whose permission is known now, and wakes all that wait.
+    /// Arms or cancels the event-triggered steps whose permission is now decided, and wakes all waiters.
     fn advance(&self, state: &mut State) {
         for (position, step) in self.steps.iter().enumerate() {
             let Progress { is_armed, is_over, .. } = state.progress[position];
@@ -441,7 +441,7 @@ impl Sequence {
     }
 }
 
-/// Gives up a step at an event. False if the event has come.
+/// Cancels an event-triggered step. Returns false if the event has already come.
 fn give_up(index: usize, reason: Option<&str>) -> bool {
     let request = Request::GiveUpStrike { index, reason: reason.map(str::to_owned) };
     // A world that does not answer has ended.

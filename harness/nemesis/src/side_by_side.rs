@@ -28,9 +28,9 @@ const ORDER_TIMEOUT: Duration = Duration::from_millis(50);
 const INSTALL_RETRY: Duration = Duration::from_millis(200);
 /// Pause before a deferred heal is attempted again.
 const HEAL_RETRY: Duration = Duration::from_millis(500);
-/// Pause between two looks for nodes that have ended.
+/// The interval at which the injector polls for nodes that have exited.
 const RESTART_INTERVAL: Duration = Duration::from_millis(100);
-/// A fault that waited so long for its turn is skipped if its heal is due.
+/// A fault that has waited this long to begin is skipped if it is already time for its heal.
 const LATE: Duration = Duration::from_secs(1);
 
 /// A message of [`Injector::serve`].

@@ -26,12 +26,12 @@ const NODE_ROLES: [&str; 5] = ["one", "leader", "minority", "majority", "all"];
 pub struct FaultSpec {
     /// The kind.
     pub kind: &'static FaultKind,
-    /// The nodes or links that it hits.
+    /// The nodes or links that the fault hits.
     pub target: Target,
     /// Words after the target, such as `torn` or `incoming`.
     pub(crate) parameters: Vec<String>,
     pub(crate) amount: Option<Amount>,
-    /// The service or group to which it is limited.
+    /// The service or group to which the fault is limited.
     pub service: Option<String>,
 }
 
@@ -42,7 +42,7 @@ pub enum Target {
     Random,
     /// A role or shape, such as `leader` or `halves`, or the name of a custom fault.
     Role(String),
-    /// The node that the step before has hit.
+    /// The node that the previous step has hit.
     Same,
     /// Nodes by name. Only a partition has several groups.
     Nodes(Vec<Vec<NodeId>>),
@@ -129,7 +129,7 @@ impl FaultSpec {
         Some(with_service(&parts.join(", "), self.service.as_deref()))
     }
 
-    /// The event at which it begins, if it waits for an event.
+    /// The event at which the fault begins, if it waits for an event.
     pub fn trigger(&self) -> Option<&Trigger> {
         match &self.target {
             Target::Event(trigger) => Some(trigger),
@@ -137,7 +137,7 @@ impl FaultSpec {
         }
     }
 
-    /// The nodes that it names as its target.
+    /// The nodes that the fault names as its target.
     pub fn named_nodes(&self) -> Vec<NodeId> {
         match &self.target {
             Target::Nodes(groups) => groups.concat(),
@@ -283,7 +283,7 @@ fn named(kind: &FaultKind, groups: Vec<Vec<NodeId>>) -> Result<Target, String> {
 }
 
 impl Amount {
-    /// None if the word is not meant as an amount.
+    /// Parses the strength of a fault. `None` if the word is not meant as an amount.
     fn parse(kind: &FaultKind, word: &str) -> Result<Option<Amount>, String> {
         if !word.starts_with(|first: char| first.is_ascii_digit()) {
             Ok(None)

@@ -22,11 +22,11 @@ use crate::faults::{kind_of, losses};
 use crate::injector::{Injector, note, planned_record, skipped};
 use crate::record::{EVENT, FaultRecord};
 
-/// Most characters of the name of an event in an adapter file.
+/// Maximum length of an event's name in a description, in characters.
 const NAME_MAX: usize = 120;
 
 impl Injector {
-    /// Follows each strike until [`Self::end_strikes`], and then heals those that are in force.
+    /// Records and heals each event-triggered fault until [`Self::end_strikes`], and then heals those that are active.
     pub(super) fn follow_strikes(&self, report: &(dyn Fn(FaultRecord) + Sync)) {
         std::thread::scope(|scope| {
             let mut ends = Vec::new();
@@ -51,7 +51,7 @@ impl Injector {
         });
     }
 
-    /// Gives up the strikes whose event has not come.
+    /// Cancels the event-triggered faults whose event has not come.
     pub(super) fn end_strikes(&self) {
         // A world that does not answer has ended.
         let _ = requests::send::<()>(&Request::EndStrikes);
@@ -115,7 +115,7 @@ impl Injector {
         Observation::Confirmed { evidence: json!(evidence), summary }
     }
 
-    /// Returns what was done, in words.
+    /// Heals an event-triggered fault. Returns a description of what was done.
     fn heal_strike(&self, index: usize) -> Result<String, String> {
         let down: Vec<u16> = requests::send(&Request::HealStrike(index))
             .map_err(|error| format!("cannot heal a fault: {error}"))?;
@@ -135,7 +135,7 @@ impl Injector {
     }
 }
 
-/// Such as `power loss of all nodes, right after n2 renamed a file to snap/db`.
+/// Describes the fault, such as `power loss of all nodes, right after n2 renamed a file to snap/db`.
 fn description(struck: &Struck, hit: &Hit, nodes: usize) -> String {
     let trigger = &struck.strike.trigger;
     let names = Vec::from_iter(hit.nodes.iter().map(|node| NodeId(*node).to_string())).join(", ");

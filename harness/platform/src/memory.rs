@@ -12,7 +12,7 @@ pub fn peak_of_process(pid: u32) -> Option<u64> {
     Some(status(pid)?.vmhwm? * 1024)
 }
 
-/// Its sizes are in KiB. The status of a process that has exited has none.
+/// Reads the status of a process, with sizes in KiB. A process that has exited has no sizes.
 fn status(pid: u32) -> Option<Status> {
     Process::new(pid.cast_signed()).ok()?.status().ok()
 }

@@ -17,7 +17,8 @@ pub fn own_binary() -> PathBuf {
     }
 }
 
-/// The same, for a process that is going to change its root, after which the kernel may show another path.
+/// Returns and caches the path of this binary. Call it before changing the root, after which the kernel may show
+/// another path.
 pub fn pin_own_binary() -> PathBuf {
     let path = own_binary();
     PINNED.get_or_init(|| path).clone()

@@ -26,9 +26,9 @@ const SHOWN_MAX: usize = 400;
 pub struct Finished {
     /// Its exit status; none after a signal.
     pub status: Option<i32>,
-    /// The beginning of its stdout, trimmed.
+    /// The beginning of the command's stdout, trimmed.
     pub stdout: String,
-    /// The beginning of its stderr, trimmed.
+    /// The beginning of the command's stderr, trimmed.
     pub stderr: String,
 }
 
@@ -50,7 +50,7 @@ impl Finished {
 
 /// One output of a command.
 struct Output {
-    /// None once it has ended.
+    /// The pipe from the command. `None` once the output has ended.
     pipe: Option<File>,
     kept: Vec<u8>,
     bytes_max: usize,
@@ -78,8 +78,8 @@ impl Output {
         true
     }
 
-    /// Reads the rest without waiting, because a process that the command left behind may keep the
-    /// pipe open for ever. A thread drops the output of such a process, which SIGPIPE would end.
+    /// Reads the rest without waiting, because a process that the command left behind may keep the pipe open for ever.
+    /// A thread discards the output of such a process, which SIGPIPE would otherwise end.
     fn finish(mut self) -> String {
         for _ in 0..LAST_READS_MAX {
             if !self.read(0) {
@@ -98,7 +98,7 @@ pub fn run(argv: &[String], timeout: Duration) -> io::Result<Finished> {
     run_keeping(argv, timeout, OUTPUT_BYTES_MAX)
 }
 
-/// The same for a program of whose stdout so many bytes are needed.
+/// Like `run`, but keeps up to `bytes_max` bytes of stdout.
 pub fn run_keeping(argv: &[String], timeout: Duration, bytes_max: usize) -> io::Result<Finished> {
     let [program, arguments @ ..] = argv else {
         return Err(io::Error::new(io::ErrorKind::InvalidInput, "the command is empty"));

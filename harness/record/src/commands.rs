@@ -16,11 +16,11 @@ pub struct CommandRecord {
     pub number: u64,
     /// `TEMPLATE/FILE`.
     pub name: String,
-    /// The node in whose container it ran.
+    /// The node in whose container the command ran.
     pub node: NodeId,
-    /// Its start, in nanoseconds since 1970.
+    /// The start of the command, in nanoseconds since 1970.
     pub began_at: u64,
-    /// Its exit status; none if it was killed or could not begin.
+    /// The exit status. `None` if the command was killed or could not start.
     pub status: Option<i32>,
 }
 

@@ -23,11 +23,11 @@ pub const HEAL_BEGAN: &str = "heal_began";
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum FaultOutcome {
-    /// Probes confirmed its effect.
+    /// Probes confirmed the fault's effect.
     Installed,
-    /// It was not attempted; the record has the reason.
+    /// The fault was not attempted; the record has the reason.
     Skipped,
-    /// It was attempted, but probes did not confirm its effect or its end.
+    /// The fault was attempted, but probes did not confirm its effect or its end.
     Indeterminate,
 }
 
@@ -41,24 +41,24 @@ pub struct FaultRecord {
     /// Description, such as `partition: majorities-ring`, `pause n3`, `kill n1, n4 (beyond
     /// quorum)`.
     pub description: String,
-    /// Nodes that it affects.
+    /// The nodes that the fault affects.
     pub targets: Vec<NodeId>,
     /// Parameters of the kind, such as shape, direction and cut links. Every attempted fault also
     /// has `quorum_left`: whether a majority of the nodes stayed connected and running.
     pub parameters: Value,
-    /// Planned time of its start.
+    /// The planned start time of the fault.
     pub planned_time: u64,
-    /// Time at which all of it was in force, such as the last link cut or the last node killed.
-    /// Probes follow.
+    /// Time at which the fault was fully in force, as when the last link was cut or the last node killed. Probes
+    /// follow.
     pub installed_time: Option<u64>,
-    /// Time at which all of it was undone. Probes follow.
+    /// Time at which the fault was fully undone. Probes follow.
     pub healed_time: Option<u64>,
     /// Its outcome.
     pub outcome: FaultOutcome,
-    /// Reason why it was skipped or is indeterminate.
+    /// The reason why the fault was skipped or is indeterminate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// Reason why the harness could not undo it: a failure of the harness, never of the system.
+    /// The reason why the harness could not undo the fault: a failure of the harness, never of the system.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heal_failure: Option<String>,
     /// Results of the probes after the install and after the heal.
@@ -66,13 +66,13 @@ pub struct FaultRecord {
 }
 
 impl FaultRecord {
-    /// The time from which it was being installed; none if it never was.
+    /// The time at which the injection of the fault began. `None` if it never did.
     pub fn install_began(&self) -> Option<u64> {
         let is_timed = self.parameters.get(EVENT).is_none();
         self.installed_time.map(|time| if is_timed { time.min(self.planned_time) } else { time })
     }
 
-    /// Whether a majority of the nodes among which it acted stayed connected and running.
+    /// Whether a majority of the nodes among which the fault acted stayed connected and running.
     pub fn leaves_majority(&self) -> bool {
         self.parameters[QUORUM_LEFT_IN_GROUP] == true || self.parameters["quorum_left"] != false
     }

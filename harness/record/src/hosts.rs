@@ -14,27 +14,27 @@ pub struct Subnet {
 /// The machine of a node, or that of the harness.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Host {
-    /// Its only address.
+    /// The machine's only address.
     pub address: Ipv4Addr,
-    /// The name that it has for itself.
+    /// The machine's own host name.
     pub name: String,
-    /// Further names that resolve to it.
+    /// Further names that resolve to the machine.
     pub aliases: Vec<String>,
 }
 
 /// All machines of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hosts {
-    /// The network that they share.
+    /// The network that all machines share.
     pub subnet: Subnet,
-    /// Those of the nodes, beginning with `n1`.
+    /// The machines of the nodes, beginning with `n1`.
     pub nodes: Vec<Host>,
-    /// That of the harness and its clients.
+    /// The machine of the harness and its clients.
     pub harness: Host,
 }
 
 impl Subnet {
-    /// The subnet of a run whose description names none.
+    /// The subnet of a run whose adapter file names none.
     pub const USUAL: Subnet = Subnet { first: Ipv4Addr::new(10, 77, 0, 0), prefix: 24 };
 
     /// The number of leading bits that its addresses share.
@@ -113,7 +113,7 @@ impl Hosts {
         all.find(|(_, host)| host.address == address).map(|(node, _)| node)
     }
 
-    /// Their lines for /etc/hosts.
+    /// The lines for /etc/hosts that list these machines.
     pub fn lines(&self) -> String {
         let mut text = String::new();
         for Host { address, name, aliases } in self.nodes.iter().chain([&self.harness]) {

@@ -18,8 +18,8 @@ pub use fault::{
 pub use node_id::NodeId;
 pub use read_mode::ReadMode;
 
-/// Whether a container writes assertions to this path. Some versions of the Go SDK write nothing if
-/// ftruncate(2) fails, as it does on a pipe. So both worlds let that call succeed.
+/// Whether a container writes assertions to this path. Some versions of the Go SDK write nothing if ftruncate(2) fails,
+/// as it does on a pipe. So real and simulated runs both let that call succeed.
 pub fn is_assertion_pipe(path: &std::path::Path) -> bool {
     path.extension() == Some("sdk".as_ref())
         && path.parent().is_some_and(|folder| folder.ends_with("dev/.breakwater/channels"))

@@ -43,7 +43,7 @@ fn is_control(sign: char) -> bool {
         || matches!(sign, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{fffe}' | '\u{ffff}')
 }
 
-/// Escapes are those of JSON, so that a JSON text keeps its meaning.
+/// Escapes control characters as JSON does, so that a JSON text keeps its meaning.
 fn escaped(text: &str, kept: &[&str], has_colours: bool) -> String {
     let colours = if has_colours { COLOURS } else { &[] };
     let mut escaped = String::with_capacity(text.len());

@@ -67,7 +67,7 @@ fn called() -> Option<OsString> {
     std::env::args_os().next().filter(|called| !is_test_program(called))
 }
 
-/// Cargo ends the names of test programs with a hash.
+/// Whether `path` is a test executable. Cargo ends the names of those with a hash.
 fn is_test_program(path: &OsStr) -> bool {
     path.to_string_lossy().rsplit_once('-').is_some_and(|(_, hash)| {
         hash.len() == 16 && hash.chars().all(|digit| digit.is_ascii_hexdigit())

@@ -3,9 +3,9 @@
 //!
 //! The errors below are part of the format of stored histories, so their words must not change.
 
-/// The start of any other error that is a correct "no".
+/// The prefix that marks an error as a correct refusal, such as a `cas` that found another value.
 const MARK: &str = "answered no: ";
-/// The words of the example clients of earlier releases, which users have copied.
+/// The refusal messages of the example clients of earlier releases, which users have copied.
 const OF_EXAMPLES: [&str; 2] = ["another value", "the key has another value"];
 
 macro_rules! refusals {

@@ -21,9 +21,9 @@ use crate::{
     recovery_check, run_checks, words,
 };
 
-/// Judges a run. `checks` are those of the workload, already run on the history; this function adds
-/// the checks of the run itself, such as `faults` and `crash`. With the `folder` of the run it also
-/// checks the assertions, and quotes the node logs in the summary of a violation.
+/// Checks a run. `checks` are those of the workload, already run on the history; this function adds the checks of the
+/// run itself, such as `faults` and `crash`. With the `folder` of the run it also checks the assertions, and quotes the
+/// node logs in the summary of a violation.
 pub fn analyze(
     folder: Option<&Path>,
     run: &RunInfo,
@@ -35,7 +35,7 @@ pub fn analyze(
     judge(folder, Recording { run, facts, events, faults }, checks).results
 }
 
-/// A judged run: everything that its files and its summary are made of.
+/// A checked run: everything from which its files and its summary are built.
 #[derive(Debug)]
 pub struct Judged<'a> {
     /// The verdicts.
@@ -141,8 +141,8 @@ pub fn judge<'a>(
     Judged { results, recording, measurement, warning: assertions.warning() }
 }
 
-/// Whether `check` decides the verdict of a negative control. Such a run is too short to pass other checks
-/// than those of its list. Once it `is_broken`, failed assertions are expected.
+/// Whether `check` counts for the verdict of a negative control. Such a run is too short to pass checks outside its
+/// checklist. Once the cluster `is_broken`, failed assertions are expected.
 fn counts_in_control(run: &RunInfo, check: &Check, is_broken: bool) -> bool {
     run.checklist.has(&check.name)
         || check.verdict == Verdict::Invalid && !(is_broken && check.name == ASSERTIONS)
@@ -230,7 +230,7 @@ fn found(results: &Results) -> String {
     }
 }
 
-/// Most faults that a sentence lists; more are only counted.
+/// Maximum number of faults that a sentence lists. More are only counted.
 const FAULTS_TOLD: usize = 2;
 
 /// The operations of the counterexample that the report shows first.

@@ -10,12 +10,12 @@ use workloads::checker::CounterexampleOperation;
 use crate::results::RoleSample;
 use crate::words;
 
-/// Time before a counterexample that is looked at, in nanoseconds.
+/// How far before a counterexample events are considered, in nanoseconds.
 const BEFORE: u64 = 10_000_000_000;
-/// Most events in the sentence: the latest ones.
+/// Maximum number of events in the sentence. The latest are kept.
 const EVENTS_MAX: usize = 3;
 
-/// One sentence; none if nothing happened to these nodes.
+/// One sentence about what happened to the nodes of a counterexample before it. `None` if nothing did.
 pub(crate) fn of(
     operations: &[CounterexampleOperation],
     faults: &[FaultRecord],

@@ -96,7 +96,7 @@ fn is_waived(check: &Check) -> bool {
         && check.reason.as_ref().is_some_and(|reason| reason.starts_with(WAIVED))
 }
 
-/// The list of a run. It is empty in the runs of releases that had no list.
+/// The checks that a run must pass. Empty in the runs of releases that had no such list.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Checklist {
@@ -120,8 +120,8 @@ impl Checklist {
         self.waivers.get(name).or_else(|| self.waivers.get(waiver(name))).map(String::as_str)
     }
 
-    /// Fills the list with the checks that a run has `made`. Returns the checks that decide the verdict,
-    /// and those that were waived. A violation counts even if its check is waived or not listed.
+    /// Matches the list against the checks that a run has `made`. Returns the checks that decide the verdict, and those
+    /// that were waived. A violation counts even if its check is waived or not listed.
     pub(crate) fn settle(&self, mut made: Vec<Check>) -> (Vec<Check>, Vec<Check>) {
         made.extend(self.earlier.iter().cloned());
         // A checker may name its check after its anomaly, such as `long-fork`, and not after the property.

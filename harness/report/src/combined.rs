@@ -22,7 +22,7 @@ const LABEL: &str = "workload ";
 pub struct RecordedPart {
     /// The name of the workload.
     pub name: String,
-    /// The number of its workers. They follow those of the workload before.
+    /// The number of the workload's workers. They are numbered after those of the previous workload.
     pub clients: usize,
     /// The property that replaces those of the workload.
     pub property: Option<String>,
@@ -51,7 +51,7 @@ impl Clients {
         counts.iter().scan(0, next).collect()
     }
 
-    /// Their numbers.
+    /// The numbers of these workers.
     pub fn workers(self) -> Range<usize> {
         self.first..self.first + self.count
     }
@@ -61,13 +61,13 @@ impl Clients {
         self.count == self.total
     }
 
-    /// Whether this process is one of theirs.
+    /// Whether `process` belongs to one of these workers.
     pub fn have(self, process: Process) -> bool {
         let is_theirs = |number| self.workers().contains(&((number % self.total as u64) as usize));
         self.are_all() || matches!(process, Process::Client(number) if is_theirs(number))
     }
 
-    /// Their events, with the indexes that these have in the whole history.
+    /// The events of these workers, with their indexes in the whole history.
     pub fn events(self, events: &[Event]) -> Cow<'_, [Event]> {
         if self.are_all() {
             return Cow::Borrowed(events);
@@ -81,7 +81,7 @@ pub fn folder_of(run: &Path, workload: &str) -> PathBuf {
     run.join(PARTS).join(workload)
 }
 
-/// Lets a check name its workload. Its own name stays, because findings are known by it.
+/// Labels a check with its workload. The check's name stays, because findings are identified by it.
 pub fn label(check: &mut Check, workload: &str) {
     for sentence in [&mut check.summary].into_iter().chain(&mut check.reason) {
         sentence.insert_str(0, &format!("{LABEL}{workload}: "));

@@ -14,9 +14,9 @@ const LINE_MAX: usize = 400;
 pub struct OutputEnd {
     /// `stdout` or `stderr`.
     pub stream: &'static str,
-    /// The file with all of it, relative to the run.
+    /// The file with the whole output, relative to the run's folder.
     pub file: String,
-    /// Its last lines.
+    /// The last lines of the output.
     pub lines: Vec<String>,
 }
 

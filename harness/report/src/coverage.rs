@@ -31,7 +31,7 @@ pub enum Place {
 }
 
 impl Place {
-    /// Text for people.
+    /// The place as text for display.
     pub fn words(self) -> &'static str {
         match self {
             Place::Leader => "on the leader, hit",
@@ -42,7 +42,7 @@ impl Place {
     }
 }
 
-/// Number of encounters of one kind of fault, one function and one kind of node.
+/// Counts the operations of one function, on one kind of node, that overlapped with one kind of fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CoverageCell {
     /// The kind of fault.
@@ -60,7 +60,7 @@ pub struct CoverageCell {
 }
 
 impl CoverageCell {
-    /// Whether there was any encounter.
+    /// Whether any operation overlapped with the fault.
     pub fn happened(&self) -> bool {
         self.in_flight + self.started > 0
     }

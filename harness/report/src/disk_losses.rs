@@ -54,7 +54,7 @@ pub(crate) fn of_faults(faults: &[FaultRecord]) -> Vec<DiskLoss> {
     losses
 }
 
-/// Whether there were power losses, and none of them took a byte or a name.
+/// Whether there were power losses, and none of them lost a byte or a directory entry.
 pub(crate) fn took_nothing(faults: &[FaultRecord]) -> bool {
     let losses = of_faults(faults);
     let is_empty = |loss: &DiskLoss| loss.files.is_empty() && loss.names.is_empty();
@@ -66,11 +66,11 @@ pub(crate) fn took_nothing(faults: &[FaultRecord]) -> bool {
 pub struct LostFile {
     /// The index of the fault.
     pub fault: u64,
-    /// Such as `n1`.
+    /// The node, such as `n1`.
     pub node: String,
-    /// Such as `data/wal/1`.
+    /// The path of the file, such as `data/wal/1`.
     pub path: String,
-    /// Its path and its loss.
+    /// A description of the file's path and its loss.
     pub words: String,
 }
 

@@ -16,7 +16,8 @@ pub const EFFECTS: &str = "effects";
 pub struct RunEffects(pub BTreeMap<String, Effects>);
 
 impl RunEffects {
-    /// A run of an earlier release has only the defaults of familiar names.
+    /// Reads the effects from `run.json`. A run of an earlier release has only the defaults for well-known function
+    /// names.
     pub fn of_run(run: &RunInfo) -> RunEffects {
         RunEffects::deserialize(&run.options[EFFECTS]).unwrap_or_default()
     }

@@ -24,7 +24,7 @@ use workloads::checker::Verdict;
 pub const VALID: i32 = 0;
 /// A check found a counterexample, or a node crashed by itself.
 pub const INVALID: i32 = 1;
-/// No check is invalid, but at least one is unknown, or the run proves nothing.
+/// No check is invalid, but at least one is unknown, or the run is inconclusive.
 pub const UNKNOWN: i32 = 2;
 /// No check is invalid, but the system did not serve again within the limit after the last heal.
 pub const NOT_RECOVERED: i32 = 3;
@@ -38,7 +38,7 @@ pub const UNTESTABLE: i32 = 125;
 /// The second Ctrl-C: the run was abandoned at once. Also a shard that was stopped.
 pub const INTERRUPTED_TWICE: i32 = 130;
 
-/// [`Tally::search`] passes if at most one of so many runs has no verdict.
+/// [`Tally::search`] passes if at most one in this many runs has no verdict.
 const SEARCH_TOLERANCE: u64 = 10;
 
 /// The meaning of an exit code. It is also the result of one piece of work in a [`Tally`].
@@ -99,7 +99,7 @@ impl Exit {
         }
     }
 
-    /// A few words for people, in lowercase.
+    /// The result in a few lowercase words, for display.
     pub fn word(self) -> &'static str {
         match self {
             Exit::Valid => "valid",
@@ -113,7 +113,7 @@ impl Exit {
         }
     }
 
-    /// The verdict whose colour and sign it has. Only exit code 0 looks valid.
+    /// The verdict whose colour and symbol this result is shown with. Only exit code 0 looks valid.
     pub fn verdict(self) -> Verdict {
         match self {
             Exit::Valid => Verdict::Valid,
@@ -133,8 +133,8 @@ impl From<Verdict> for Exit {
     }
 }
 
-/// The work of a command, counted by its results. A piece of work is a run, a history, a pair of
-/// runs, or whatever else the command judges.
+/// Counts the results of a command's work, and derives its exit code. A piece of work is a run, a history, a pair of
+/// runs, or whatever else the command checks.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[must_use]
 pub struct Tally {
@@ -150,23 +150,22 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// The tally of a command that judges nothing, and has done its one job.
+    /// The tally of a command that checks nothing, and has done its one job.
     pub fn done() -> Tally {
         Tally::from(Exit::Valid)
     }
 
-    /// An empty tally of work that has so many pieces.
+    /// An empty tally for this number of planned pieces of work.
     pub fn planned(pieces: u64) -> Tally {
         Tally { planned: pieces, ..Tally::default() }
     }
 
-    /// An empty tally in which a tenth of the pieces may have no verdict. Searches of earlier
-    /// releases were judged so.
+    /// An empty tally in which a tenth of the pieces may have no verdict, as the searches of earlier releases allowed.
     pub fn search() -> Tally {
         Tally { is_search: true, ..Tally::default() }
     }
 
-    /// An empty tally of work for `git bisect run` that has so many pieces.
+    /// An empty tally for `git bisect run`, with this number of planned pieces of work.
     pub fn for_bisect(pieces: u64) -> Tally {
         Tally { is_for_bisect: true, ..Tally::planned(pieces) }
     }
@@ -208,18 +207,18 @@ impl Tally {
         self.counts.iter().fold(0, |sum, count| sum.saturating_add(*count))
     }
 
-    /// Number of planned pieces that have none.
+    /// Number of planned pieces of work that have no result.
     pub fn not_started(&self) -> u64 {
         self.planned.saturating_sub(self.total())
     }
 
-    /// Whether more pieces are undecided, or could not be made, than this work may have.
+    /// Whether more pieces are undecided, or could not be started, than this work allows.
     pub(crate) fn lacks_verdicts(&self) -> bool {
         let without = self.count(Exit::Unknown).saturating_add(self.count(Exit::HarnessFailure));
         without > if self.is_search { self.total() / SEARCH_TOLERANCE } else { 0 }
     }
 
-    /// Applies the rule of this module.
+    /// The exit status of the whole work, by the rule in this module's documentation.
     pub fn exit(&self) -> Exit {
         match self.plain_exit() {
             exit if !self.is_for_bisect => exit,

@@ -9,7 +9,7 @@ use workloads::history::{Event, EventKind, Value};
 
 use crate::words;
 
-/// One sentence about the first such read of a counterexample, if it has one.
+/// One sentence about the first read in a counterexample that got the answer of another request, if there is one.
 pub(crate) fn in_counterexample(
     operations: &[CounterexampleOperation],
     events: &[Event],

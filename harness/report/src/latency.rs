@@ -68,7 +68,7 @@ impl LatencyHistogram {
         self.inner.saturating_record(latency_ns);
     }
 
-    /// Adds a latency so many times.
+    /// Adds a latency `count` times.
     pub(crate) fn record_many(&mut self, latency_ns: u64, count: u64) {
         self.inner.saturating_record_n(latency_ns, count);
     }

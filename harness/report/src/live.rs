@@ -36,7 +36,7 @@ pub struct LiveNumbers {
     pub p50: Option<Duration>,
     /// 99th percentile of the latency in the last few seconds.
     pub p99: Option<Duration>,
-    /// Adapter files of the active faults, such as `partition: majorities-ring`.
+    /// Descriptions of the active faults, such as `partition: majorities-ring`.
     pub faults: Vec<String>,
     /// The verdict so far, if a checker runs during the run.
     pub verdict: Option<Verdict>,

@@ -17,7 +17,7 @@ use crate::log_level::{LogLevel, log_level};
 use crate::log_lines::{self, Line};
 use crate::results::RunFacts;
 
-/// Most lines that [`texts_until`] returns.
+/// Maximum number of lines that [`texts_until`] returns.
 const READ_MAX: usize = 1_000_000;
 /// Longest text of a line in characters.
 const TEXT_MAX: usize = 240;
@@ -27,7 +27,7 @@ const INSTALLED: [&str; 2] = ["installed a snapshot", "applied snapshot"];
 
 /// The file of a run that has an [`Arrival`] on each line.
 pub const ARRIVALS: &str = "log-arrivals.jsonl";
-/// A line's own time is used if it is at most so many nanoseconds before its arrival.
+/// A line's own timestamp is used if it is at most this many nanoseconds before the line's arrival.
 const ARRIVAL_DELAY_MAX: u64 = 50_000_000;
 
 /// The length that the log of a node had at some time.
@@ -172,7 +172,8 @@ fn with_nodes(files: &[String]) -> impl Iterator<Item = (NodeId, &String)> {
     })
 }
 
-/// None for runs of earlier releases, whose lines have only their own times.
+/// Reads the arrival times of the logs. There are none for runs of earlier releases, whose lines have only their own
+/// times.
 fn arrivals(folder: &Path) -> Vec<Arrival> {
     crate::recorded_run::lines(&folder.join(ARRIVALS)).unwrap_or_default()
 }

@@ -40,7 +40,7 @@ pub struct FaultWindow {
     pub index: u64,
     /// `partition`, `kill`, ...
     pub kind: String,
-    /// Adapter file of the fault.
+    /// A description of the fault.
     pub description: String,
     /// Its outcome: installed or indeterminate.
     pub outcome: FaultOutcome,

@@ -1,4 +1,4 @@
-//! The record of a workload that is not built in, by which its run can be judged again.
+//! The record of a workload that is not built in, with which its run can be checked again.
 
 use std::path::Path;
 

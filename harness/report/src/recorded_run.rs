@@ -153,7 +153,7 @@ pub fn workload(folder: &Path, info: &RunInfo) -> Result<&'static Workload, Read
     find_workload(folder, &info.workload, folder)
 }
 
-/// The same for one workload of a combined run.
+/// Like `workload`, for one workload of a combined run.
 pub fn part(folder: &Path, name: &str) -> Result<&'static Workload, ReadRunError> {
     find_workload(folder, name, &crate::combined::folder_of(folder, name))
 }

@@ -1,5 +1,5 @@
-//! Holds the recoveries of a run against `--recovery-limit`. The result is not a check, because it
-//! must not affect the verdict.
+//! Compares the recoveries of a run with `--recovery-limit`. The result is not a check, because it must not affect the
+//! verdict.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -74,7 +74,8 @@ const STORE_OPTIONS: &[&str] = &["storage", "shards", "snapshot_entries", "setup
 /// The entry of [`RunInfo::options`] with the `name` and the `version` of the system, and the options
 /// that it `ignores`.
 pub const ADAPTER_FILE: &str = "description";
-/// The keys there of its services, and of the sentences about what a run could not do as described.
+/// The keys in [`ADAPTER_FILE`] of the system's services, and of the sentences about what a run could not do as
+/// described.
 pub const SERVICES: &str = "services";
 /// See [`SERVICES`].
 pub const REMARKS: &str = "remarks";
@@ -144,10 +145,10 @@ pub struct RunFacts {
     pub final_heal: Option<u64>,
     /// Time from the final heal until the system had recovered, in ns. None if that did not happen.
     pub recovery: Option<u64>,
-    /// The reasons why it did not: nodes that do not serve or catch up, operations that do not succeed.
+    /// The reasons why the system did not recover: nodes that do not serve or catch up, operations that do not succeed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unrecovered: Vec<String>,
-    /// The limit for this time, in ns.
+    /// The limit for the recovery time, in ns.
     pub recovery_limit: u64,
     /// End of the last operation, in ns.
     pub end: u64,
@@ -236,7 +237,7 @@ pub struct Results {
     pub faults: Vec<FaultCounts>,
     /// The times in which faults were in force, sorted by start.
     pub fault_windows: Vec<FaultWindow>,
-    /// The recovery time after each of them, in the same order.
+    /// The recovery time after each of the `fault_windows`, in the same order.
     #[serde(default)]
     pub fault_recoveries: Vec<FaultRecovery>,
     /// The combinations of fault, operation and node, including those that did not occur.

@@ -269,7 +269,7 @@ pub(crate) fn crash(facts: &RunFacts, logs: Option<LogCounts>) -> Check {
     }
 }
 
-/// Replaces the checks of a workload if there are none.
+/// The check that is reported if a workload has no checks.
 pub(crate) fn nothing_judged() -> Check {
     let reason = "no checker was run on the history".to_owned();
     check("history", Verdict::Unknown, "the history was not checked".to_owned(), Some(reason))

@@ -14,7 +14,7 @@ const VALUE_MAX: usize = 200;
 /// Longest text in characters, however many values it has.
 const TEXT_MAX: usize = 2_000;
 
-/// Most violated assertions that are explained outside of the report.
+/// Maximum number of violated assertions that are explained outside of the report.
 const ASSERTIONS_MAX: usize = 10;
 
 /// The anomalies that a terminal and JUnit explain. One is enough for a history, but each assertion

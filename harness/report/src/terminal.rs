@@ -90,7 +90,7 @@ pub fn summary_of(judged: &Judged<'_>, report: &str, colour: Colour) -> String {
     )
 }
 
-/// The same from the files of a run. `figures` are none for a run of an earlier release.
+/// The whole summary, built from the files of a run. `metrics` is `None` for a run of an earlier release.
 pub fn summary_with_metrics(
     run: &RunInfo,
     results: &Results,

@@ -36,7 +36,7 @@ pub struct Trace {
 pub struct Strike {
     /// The fault, with the stack of the event.
     pub fault: Row,
-    /// The operations on files that its node had made just before.
+    /// The file operations that the fault's node had made just before.
     pub before: Vec<Row>,
     /// Only for the last fault: the outcome of the same run without it, and the next operations of
     /// its node there.
@@ -54,18 +54,18 @@ pub struct Panel {
     pub rows: Vec<Row>,
 }
 
-/// The functions and log lines that set the futures of a run apart.
+/// The functions and log lines that distinguish the failing branches of a run from the passing ones.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Contrast {
-    /// The last moment with a good future, in nanoseconds since the run began.
+    /// The last moment with a passing branch, in nanoseconds since the run began.
     pub moment: u64,
-    /// Number of failing futures.
+    /// Number of failing branches.
     pub failing: usize,
-    /// Number of good futures.
+    /// Number of passing branches.
     pub good: usize,
-    /// Those of every failing future and of no good one, the earliest first.
+    /// The events that every failing branch has and no passing one, the earliest first.
     pub only_failing: Vec<Row>,
-    /// The other way round.
+    /// The events that every passing branch has and no failing one.
     pub only_good: Vec<Row>,
 }
 
@@ -74,7 +74,7 @@ pub struct Contrast {
 pub struct Row {
     /// Nanoseconds since the run began.
     pub time: u64,
-    /// Its node; 0 for the clients.
+    /// The event's node; 0 for the clients.
     pub node: u16,
     /// Its kind.
     pub kind: RowKind,
@@ -107,7 +107,7 @@ pub enum RowKind {
 }
 
 impl Row {
-    /// The event on one line, with so many of its callers.
+    /// The event on one line, with up to `callers` of its callers.
     pub fn line(&self, callers: usize) -> String {
         let called = if self.kind == RowKind::Call { "calls " } else { "" };
         let mut line =

@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicBool, AtomicI32, Ordering::Relaxed};
 
 use nix::sys::resource::{RLIM_INFINITY, Resource, getrlimit, setrlimit};
 
-/// Enough open files for usual servers. Some programs allocate a table of this size.
+/// A limit of open files that is enough for usual servers. Some programs allocate a table of this size.
 pub const FILES: u64 = 65_536;
-/// The default of Linux. It also decides the addresses of libraries, and the stacks of threads.
+/// The stack limit: the default of Linux. It also decides the addresses of libraries, and the stacks of threads.
 const STACK: u64 = 8 << 20;
 /// These limits are as high as the machine allows.
 const RAISED: [Resource; 7] = [
@@ -21,7 +21,7 @@ const RAISED: [Resource; 7] = [
 ];
 /// A process counts as out of files this far below its limit, so that a check comes before the first error.
 const RESERVE: i32 = 16;
-/// The start of a node uses descriptors from 64 on.
+/// The minimum limit of open files, because the start of a node uses descriptors from 64 on.
 const FILES_MIN: i32 = 64 + RESERVE;
 
 /// This process's limit of open files; 0 before [`raise`].
@@ -48,7 +48,7 @@ pub fn files_in_world() -> io::Result<u64> {
     Ok(FILES.min(getrlimit(Resource::RLIMIT_NOFILE)?.1))
 }
 
-/// Lowers the hard limit of this process for good, if its worlds would get more open files than this.
+/// Lowers the hard limit of this process for good, if its simulations would get more open files than this.
 pub fn cap_files_in_world(files: u64) -> io::Result<()> {
     if files < files_in_world()? {
         setrlimit(Resource::RLIMIT_NOFILE, files, files)?;
@@ -56,7 +56,7 @@ pub fn cap_files_in_world(files: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// Gives a program of a simulation the limits that every world has, after [`raise`].
+/// Gives a program of a simulation the limits that every simulation has, after [`raise`].
 pub fn fix() -> io::Result<()> {
     // With equal limits a program has nothing to raise, so it makes the same calls under a lower hard limit.
     let files = files_in_world()?;

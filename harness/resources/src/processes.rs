@@ -17,7 +17,7 @@ use crate::Used;
 /// two updates count too, and the time of the other children must not count twice.
 #[derive(Debug, Default)]
 pub struct CpuMeter {
-    /// By pid and start time.
+    /// The latest CPU times of each process, by pid and start time.
     latest: BTreeMap<(i32, u64), Times>,
     /// The own times of all processes, as far as updates have seen them.
     seen: u64,

@@ -77,8 +77,8 @@ pub fn perform<T: DeserializeOwned>(
 }
 
 impl RunSpec {
-    /// Makes the run in a child process, and waits for its results. Any thread may call this, and
-    /// several at the same time. A violation is a result, not an error.
+    /// Executes the run in a child process, and waits for its results. Any thread may call this, and several at the
+    /// same time. A violation is a result, not an error.
     pub fn run(&self) -> Result<Finished, NoVerdict> {
         if self.runs != 1 || self.hold {
             let reason = "a specification makes one run, without `runs` and `hold`".to_owned();

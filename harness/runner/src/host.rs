@@ -60,7 +60,7 @@ pub fn facts(folder: &Path) -> Value {
 /// The key of the processor's model in the facts about the host.
 pub const PROCESSOR: &str = "processor";
 
-/// Virtual machines give several models one name, so their numbers are added.
+/// The processor's model. Virtual machines give several models one name, so the model numbers are added.
 fn processor() -> String {
     const FIELDS: [&str; 5] = ["model name", "cpu family", "model", "CPU implementer", "CPU part"];
     let text = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
@@ -96,7 +96,7 @@ pub const HARNESS: &str = "harness_image";
 pub(crate) struct HarnessImage {
     pub name: String,
     pub program: PathBuf,
-    /// Such as `0:0`.
+    /// The container's user, such as `0:0`.
     pub user: String,
 }
 

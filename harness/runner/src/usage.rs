@@ -7,7 +7,7 @@ pub use check::usage::{BadUsage, bytes, duration, unknown};
 /// Checks the value of `--bug`.
 pub type BugCheck = fn(Option<&str>) -> Result<(), BadUsage>;
 
-/// Set by an executable that links the store.
+/// The function that checks `--bug`. Set by an executable that links the store.
 pub static BUG_CHECK: OnceLock<BugCheck> = OnceLock::new();
 
 /// Refuses `--bug` in a build without planted bugs, and unknown bugs.
@@ -27,12 +27,12 @@ pub fn with_defaults<Options: clap::Args>(required: &[&str]) -> Options {
         .expect("all other options have defaults")
 }
 
-/// The same message as bad usage, for a command all of whose errors are about its input.
+/// Turns an error into a usage error with the same message, for a command all of whose errors are about its input.
 pub fn bad_usage(error: impl Into<anyhow::Error>) -> anyhow::Error {
     BadUsage(platform::output::chain(error.into().as_ref())).into()
 }
 
-/// A time of a run. Reports show one as `3.204 s`.
+/// Parses a time in a run. Reports show one as `3.204 s`.
 pub fn moment(text: &str) -> Result<std::time::Duration, String> {
     duration(&text.replace(' ', ""))
 }

@@ -1,5 +1,5 @@
-//! Edits a TOML file that belongs to the user. Its links, permissions, comments and layout stay, commands
-//! that edit it at the same time take turns, and a kill or a full disk leaves the old text.
+//! Edits a TOML file that belongs to the user. Its links, permissions, comments and layout stay, concurrent edits wait
+//! for each other, and a kill or a full disk leaves the old text.
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write};
@@ -11,7 +11,7 @@ use serde::Serialize;
 use toml_edit::{Array, DocumentMut, InlineTable, Item, TableLike, Value};
 use toml_parser::lexer::TokenKind;
 
-/// The kernel follows as many symbolic links.
+/// Maximum number of symbolic links to follow, as in the kernel.
 const LINKS_MAX: usize = 40;
 
 /// Replaces the file with the text that `change` returns. No other call changes the file meanwhile, so
@@ -112,7 +112,7 @@ fn update(table: &mut dyn TableLike, old: &InlineTable, new: &InlineTable) {
     }
 }
 
-/// Both values come from the same serializer, so their texts can be compared.
+/// Whether two values are equal. Both come from the same serializer, so their texts can be compared.
 fn is_equal(one: &Value, other: &Value) -> bool {
     one.to_string().trim() == other.to_string().trim()
 }
@@ -145,7 +145,7 @@ fn update_item(item: &mut Item, old: Option<&Value>, new: &Value) {
     }
 }
 
-/// In a list of several lines, `value` gets a line of its own, so that comments stay beside their values.
+/// Appends `value`. In a list of several lines it gets a line of its own, so that comments stay beside their values.
 fn push(list: &mut Array, value: Value) {
     let text = |raw: Option<&toml_edit::RawString>| {
         raw.and_then(|it| it.as_str()).unwrap_or_default().to_owned()

@@ -213,7 +213,7 @@ impl Subcommand {
     }
 }
 
-/// The folder of a run is an argument, so one that cannot be read is bad usage.
+/// Turns the error about an unreadable run into a usage error, because the run's folder is an argument.
 pub(crate) fn unreadable_run(error: anyhow::Error) -> anyhow::Error {
     if error.is::<ReadRunError>() { bad_usage(error) } else { error }
 }

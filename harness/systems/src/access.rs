@@ -1,5 +1,5 @@
-//! The access of clients to a cluster: user, TLS, and the name under which they keep their data.
-//! Clusters that the harness runs need neither a user nor TLS, and belong to one run.
+//! The credentials of clients for a cluster: user, TLS, and the name under which they keep their data. Clusters that
+//! the harness runs need neither a user nor TLS, and belong to one run.
 
 use std::fmt;
 use std::io;
@@ -28,7 +28,7 @@ pub(crate) type Stream = Either<TcpStream, TlsStream<TcpStream>>;
 pub(crate) struct Access {
     login: Login,
     tls: Option<Tls>,
-    /// None in a cluster that belongs to the run.
+    /// The name under which the run keeps its data. `None` in a cluster that belongs to the run.
     space: Option<Arc<str>>,
 }
 

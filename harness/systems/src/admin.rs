@@ -1,4 +1,4 @@
-//! Operator commands, such as membership changes. A system may lack them.
+//! Admin commands, such as membership changes. A system may lack them.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -34,7 +34,7 @@ impl MemberRole {
 /// The members of a group.
 pub type Members = BTreeMap<NodeId, MemberRole>;
 
-/// A task of an operator. A system may have the commands for some of them only.
+/// A kind of admin command. A system may have only some of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Operator {
     /// Lists, removes and adds members.
@@ -45,7 +45,7 @@ pub enum Operator {
     Snapshot,
 }
 
-/// An operator command.
+/// An admin command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AdminAction {
     /// Transfer leadership; to the most advanced voter if no node is named.
@@ -108,11 +108,11 @@ impl fmt::Display for AdminAction {
 /// One call of an administrative command of an adapter file.
 #[derive(Debug, Clone)]
 pub struct CommandCall {
-    /// The name of its `[[fault]]`.
+    /// The name of the command's `[[fault]]`.
     pub name: String,
     /// The client addresses of all nodes.
     pub nodes: BTreeMap<NodeId, SocketAddr>,
-    /// The node that it concerns.
+    /// The node that the command is about.
     pub target: NodeId,
     /// The node that leads, if one does.
     pub leader: Option<NodeId>,
@@ -132,7 +132,7 @@ impl CommandCall {
     }
 }
 
-/// An operator command that failed.
+/// An admin command that failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{what}: {reason}")]
 pub struct AdminError {
@@ -142,7 +142,7 @@ pub struct AdminError {
     pub reason: String,
 }
 
-/// Operator commands. Each call ends within a small multiple of `patience`.
+/// The admin commands of a system. Each call ends within a small multiple of the timeout `patience`.
 pub trait Admin: Send + Sync {
     /// Number of groups at the start. They are numbered from 0, and each has its own members.
     fn groups(&self) -> u32;
@@ -208,7 +208,7 @@ pub trait Admin: Send + Sync {
         patience: Duration,
     ) -> BoxFuture<'a, Result<Members, AdminError>>;
 
-    /// Gives a command once, and waits until it is done. Returns an adapter file of its result.
+    /// Runs a command once, and waits until it is done. Returns a description of its result.
     fn perform<'a>(
         &'a self,
         nodes: &'a BTreeMap<NodeId, SocketAddr>,

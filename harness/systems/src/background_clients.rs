@@ -15,7 +15,7 @@ pub struct BackgroundClients {
     pub(crate) is_closed_loop: Arc<AtomicBool>,
 }
 
-/// Violations that they saw, one sentence each.
+/// The violations that background clients saw, one sentence each.
 #[derive(Debug, Clone, Default)]
 pub struct Findings(Arc<Mutex<Vec<String>>>);
 
@@ -28,8 +28,8 @@ impl BackgroundClients {
         self.tasks.spawn(client(self.findings.clone()));
     }
 
-    /// Makes the store's visitors wait for each other. At their fixed rate they could overload a
-    /// slow machine, and the cluster would seem not to recover. Other clients wait in any case.
+    /// Makes the store's short-lived clients wait for each other. At their fixed rate they could overload a slow
+    /// machine, and the cluster would seem not to recover. Other clients wait in any case.
     pub fn limit_load(&self) {
         self.is_closed_loop.store(true, Ordering::Relaxed);
     }

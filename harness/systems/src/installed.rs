@@ -68,7 +68,7 @@ pub(super) fn program(name: &str) -> PathBuf {
     find(&places).unwrap_or_else(|| name.into())
 }
 
-/// The same as [`program`], for a name that may not be one of a program.
+/// Like [`program`], for a name that may not be that of a program.
 pub(super) fn locate(name: &str) -> PathBuf {
     folder().and_then(|folder| program_in(folder, name)).unwrap_or_else(|| name.into())
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-/// Most idle connections to one node. Several watchers can ask at the same time.
+/// Maximum number of idle connections to one node. Several watchers can ask at the same time.
 const IDLE_MAX: usize = 2;
 /// Time after which a new connection is tried too. Most of the timeout of a status is left for it.
 const HEAD_START: Duration = Duration::from_millis(50);

@@ -120,7 +120,7 @@ pub struct SystemEntry {
     pub version: fn() -> Result<String, NotInstalled>,
     /// The command that installs it.
     pub install: &'static str,
-    /// The least version that works; empty if there is no limit.
+    /// The oldest version that works; empty if there is no limit.
     pub least_version: &'static str,
     /// Settings that a user may choose.
     pub settings: &'static [Setting],
@@ -129,8 +129,8 @@ pub struct SystemEntry {
     /// Refuses settings that the installed version or this number of nodes cannot have. The error is
     /// a sentence and a hint.
     pub check: fn(&Settings, u16) -> Result<(), String>,
-    /// Properties that the system promises in place of linearizable reads, by workload. Runs are
-    /// judged by them unless the user chooses otherwise.
+    /// Properties that the system guarantees in place of linearizable reads, by workload. Runs are checked against them
+    /// unless the user chooses otherwise.
     pub promises: &'static [(&'static str, &'static str)],
     /// Creates the system from the options of a run.
     pub build: fn(SystemOptions) -> Box<dyn System>,
@@ -154,7 +154,7 @@ pub enum Unsupported {
     TooOld {
         /// The system.
         system: &'static str,
-        /// The least version.
+        /// The oldest version that works.
         least: &'static str,
         /// The installed version.
         installed: String,
@@ -308,8 +308,8 @@ impl Completion {
         Completion { kind: EventKind::Fail, value, error: Some(error.to_string()) }
     }
 
-    /// The same, if that is a correct answer, as for a `cas` that found another value. Such an
-    /// operation counts as served in latency and availability.
+    /// Like `fail`, for a correct refusal, such as a `cas` that found another value. Such an operation counts as served
+    /// in latency and availability.
     pub fn answered_no(invocation: &Invocation, reason: impl ToString) -> Completion {
         Completion::fail(invocation, record::refusal::marked(&reason.to_string()))
     }

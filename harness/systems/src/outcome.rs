@@ -85,8 +85,8 @@ pub(crate) fn steps(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_list().unwrap_or_default().iter()
 }
 
-/// Whether an operation has requested a change whose outcome is unknown. As long as it has not, no
-/// failure and no time-out leaves a doubt.
+/// Tracks whether an operation has requested a change whose outcome is unknown. Until it has, any failure or timeout is
+/// a definite `fail`.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Change(Arc<AtomicBool>);
 
@@ -134,7 +134,7 @@ pub(crate) fn completion(
     completion_by(Effects::FAMILIAR, invocation, failure, change)
 }
 
-/// The same for a workload with these effects.
+/// Like `completion`, for a workload with these effects.
 pub(crate) fn completion_by(
     effects: &Effects,
     invocation: &Invocation,

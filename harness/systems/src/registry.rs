@@ -43,14 +43,14 @@ pub(crate) fn built_in(name: &str) -> Arc<Adapter> {
     adapter_file(name).expect("the name is that of a file in adapters/")
 }
 
-/// Such a system with all defaults.
+/// Creates a built-in system with all defaults.
 pub(crate) fn with_defaults(name: &str) -> Box<dyn System> {
     let adapter_file = built_in(name);
     let options = adapter_file.sample_options();
     adapted::build(adapter_file, options)
 }
 
-/// [`SystemEntry::check`] of such a system.
+/// [`SystemEntry::check`] of a built-in system.
 fn check(name: &str, settings: &Settings, nodes: u16) -> Result<(), String> {
     let adapter_file = built_in(name);
     let version = adapter_file.version().unwrap_or_default();

@@ -28,7 +28,7 @@ const LIMIT: Duration = Duration::from_secs(4);
 pub(crate) struct Operation {
     pub(crate) interface: Interface,
     pub(crate) f: &'static str,
-    /// As JSON.
+    /// The operation's argument, as JSON.
     pub(crate) value: &'static str,
 }
 
@@ -50,8 +50,8 @@ pub(crate) type Frame = Box<dyn FnOnce(Vec<u8>) -> Vec<u8> + Send>;
 /// The connection after a request was read from it, and the rest of the reply to it.
 pub(crate) type Served = BoxFuture<'static, io::Result<(TcpStream, Frame)>>;
 
-/// The server of a system, and the recorded cases.
-pub(crate) struct Played {
+/// A mock server for one system, and the recorded replies that it plays back.
+pub(crate) struct MockServer {
     /// Heading on the page.
     pub(crate) system: &'static str,
     pub(crate) client: fn(SocketAddr, Interface) -> Box<dyn Client>,
@@ -65,7 +65,7 @@ pub(crate) struct Played {
     pub(crate) cases: Vec<Case>,
 }
 
-/// The behaviour of the server.
+/// The behaviour of the mock server.
 enum Play {
     /// No server listens.
     Refuse,
@@ -87,7 +87,7 @@ struct Row {
     because: &'static str,
 }
 
-fn played() -> Vec<Played> {
+fn played() -> Vec<MockServer> {
     vec![
         crate::etcd::replies::played(),
         crate::redis::replies::played(),
@@ -122,7 +122,7 @@ fn failures(operation: Operation, greets: bool) -> Vec<Row> {
     rows
 }
 
-impl Played {
+impl MockServer {
     fn rows(&mut self) -> Vec<Row> {
         let failures =
             self.operations.iter().flat_map(|operation| failures(*operation, self.greets));
@@ -213,7 +213,7 @@ async fn every_reply_is_recorded_as_the_page_says() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/replies.md");
     let page = std::fs::read_to_string(&path).unwrap();
     let (mut wrong, mut expected) = (Vec::new(), page.clone());
-    let all: Vec<(Played, Vec<Row>)> = played()
+    let all: Vec<(MockServer, Vec<Row>)> = played()
         .into_iter()
         .map(|mut played| {
             let rows = played.rows();

@@ -15,17 +15,17 @@ pub type StopFaults = Arc<dyn Fn(Instant) -> bool + Send + Sync>;
 pub struct Service {
     /// Its name in the adapter file.
     pub name: String,
-    /// The name that it shares with the services among whose nodes a leader and a majority count.
+    /// The name of the service's group: the services among whose nodes a leader and a majority count.
     pub group: String,
     /// Its nodes, in ascending order.
     pub nodes: Vec<NodeId>,
     /// The port of its addresses, if it is not that of the platform.
     pub port: Option<u16>,
-    /// Whether clients talk to it.
+    /// Whether clients talk to the service.
     pub is_served: bool,
-    /// Whether it must end with status 0 before the load begins.
+    /// Whether the service must exit with status 0 before the load begins.
     pub is_job: bool,
-    /// Whether it only runs test commands against other services.
+    /// Whether the service only runs test commands against other services.
     pub is_load: bool,
     /// Whether a node that was started again has recovered only once it stays up.
     pub must_stay_up: bool,
@@ -33,7 +33,7 @@ pub struct Service {
     pub disk_sharers: Vec<NodeId>,
     /// Whether it may end with status 0 at any time, and then stays down.
     pub may_finish: bool,
-    /// Whether its adapter file has `may-finish`, which then comes before its restart policy.
+    /// Whether the service has `may-finish` in the adapter file, which then takes precedence over its restart policy.
     pub(crate) has_rule_for_end: bool,
     /// The services that its first start waits for.
     pub after: BTreeMap<String, Condition>,
@@ -43,15 +43,15 @@ pub struct Service {
     pub has_health_check: bool,
     /// Time in which its nodes must be healthy, or its job done.
     pub start_timeout: Duration,
-    /// The faults that it gets.
+    /// The classes of faults that the service gets.
     pub exposures: BTreeSet<Exposure>,
     /// The ends after which a node is started again.
     pub restarts: RestartPolicy,
-    /// Most such starts in a row, if there is a limit.
+    /// Maximum number of restarts in a row, if there is a limit.
     pub restart_limit: Option<u32>,
     /// The signal that asks the main process of a node to end; none for SIGTERM to all its processes.
     pub stop_signal: Option<i32>,
-    /// Time that it may take for that, if the adapter file says so.
+    /// The time that a node may take to exit after the stop signal, if the adapter file says so.
     pub stop_timeout: Option<Duration>,
 }
 
@@ -59,11 +59,11 @@ pub struct Service {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Condition {
-    /// Its nodes were started.
+    /// The service's nodes were started.
     Started,
-    /// They have passed their health check.
+    /// The service's nodes have passed their health check.
     Ready,
-    /// They have ended with status 0.
+    /// The service's nodes have exited with status 0.
     Done,
 }
 
@@ -71,16 +71,16 @@ pub enum Condition {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RestartPolicy {
-    /// That is a crash.
+    /// The exit counts as a crash.
     #[default]
     Never,
-    /// It is started again, unless its status is 0.
+    /// The node is restarted, unless its status is 0.
     OnFailure,
-    /// It is started again.
+    /// The node is always restarted.
     Always,
 }
 
-/// A class of faults from which a service can be spared.
+/// A class of faults from which a service can be exempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Exposure {
     /// Cut and shaped links.
@@ -109,7 +109,7 @@ impl Exposure {
     ];
 }
 
-/// The least status that stands for a signal.
+/// The lowest exit status that stands for a signal.
 const SIGNALLED: i32 = 128;
 /// The statuses that stand for SIGILL, SIGTRAP, SIGABRT, SIGBUS, SIGFPE, SIGSEGV and SIGSYS.
 pub const CRASH_STATUSES: [i32; 7] = [132, 133, 134, 135, 136, 139, 159];
@@ -117,7 +117,7 @@ pub const CRASH_STATUSES: [i32; 7] = [132, 133, 134, 135, 136, 139, 159];
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Service {
-    /// The only service of a cluster with so many equal nodes.
+    /// The only service of a cluster with this number of equal nodes.
     pub fn single(nodes: u16) -> Service {
         Service {
             name: "node".to_owned(),

@@ -55,9 +55,9 @@ pub struct Parameter {
     pub name: &'static str,
     /// Its meaning.
     pub about: &'static str,
-    /// Its values in a plain setup.
+    /// The parameter's values in a plain setup.
     pub plain: &'static [u64],
-    /// Its other values.
+    /// The further values that a random setup may choose.
     pub drawn: &'static [u64],
     /// Whether nodes may have different values, and a new one at each start.
     pub is_per_node: bool,
@@ -67,7 +67,7 @@ pub struct Parameter {
 const PLAIN_PERCENT: u32 = 35;
 /// Probability that a parameter has another value than in a plain setup.
 const OTHER: f64 = 0.4;
-/// Most values of a setting in one run.
+/// Maximum number of values of a setting in one run.
 const VALUES_MAX: usize = 3;
 
 /// The parameters that the user fixed. The others are drawn.

@@ -151,7 +151,7 @@ pub trait Nodes: Send + Sync {
         None
     }
 
-    /// Those of [`Self::own_faults`] that break something.
+    /// The faults of [`Self::own_faults`] that break something.
     fn fault_commands(&self) -> &[FaultCommand] {
         &[]
     }
@@ -161,12 +161,12 @@ pub trait Nodes: Send + Sync {
         self.fault_commands().iter().cloned().map(OwnFault::from).collect()
     }
 
-    /// Gives an administrative command once. Returns an adapter file of its result.
+    /// Runs an administrative command once. Returns a description of its result.
     fn run_command<'a>(&'a self, call: &'a CommandCall) -> BoxFuture<'a, Result<String, String>> {
         Box::pin(async { Err(format!("the system has no command {:?}", call.name)) })
     }
 
-    /// Operator commands, if the system has any.
+    /// The admin commands, if the system has any.
     fn admin(&self) -> Option<&dyn Admin> {
         None
     }
@@ -182,7 +182,7 @@ pub trait System: Nodes {
     /// Says that no further operation of the main phase begins, so that those without a time limit end.
     fn end_load(&self) {}
 
-    /// Ends such operations at once, because the user has stopped the run.
+    /// Ends the operations without a time limit at once, because the user has stopped the run.
     fn abandon_load(&self) {}
 
     /// The network counters of a container of a system with its own load; none if it does not run.
@@ -261,7 +261,7 @@ pub trait System: Nodes {
     /// Creates a client that talks to one node only. It connects when it is first used.
     fn client(&self, node: NodeId, address: SocketAddr, interface: Interface) -> Box<dyn Client>;
 
-    /// The same for one of the workloads of the run, if clients need more than its interface.
+    /// Like `client`, for one of the workloads of the run, if clients need more than its interface.
     fn workload_client(
         &self,
         node: NodeId,
@@ -271,7 +271,7 @@ pub trait System: Nodes {
         self.client(node, address, workload.interface)
     }
 
-    /// The same for a spare, which is idle most of the time and may share its connection.
+    /// Like `workload_client`, for an extra client, which is idle most of the time and may share its connection.
     fn spare_client(
         &self,
         node: NodeId,
@@ -281,7 +281,7 @@ pub trait System: Nodes {
         self.workload_client(node, address, workload)
     }
 
-    /// Whether a client costs no more than a connection, so that a run may have hundreds of spares.
+    /// Whether a client costs no more than a connection, so that a run may have hundreds of extra clients.
     fn has_cheap_clients(&self) -> bool {
         false
     }

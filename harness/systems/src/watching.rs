@@ -11,7 +11,7 @@ use crate::outcome::{Failure, map};
 pub(crate) const WATCH_TIME: Duration = Duration::from_millis(500);
 /// Time that a poll waits for responses.
 pub(crate) const POLL_TIME: Duration = Duration::from_millis(5);
-/// Most pages of a scan. No range has that many keys, so the checker finds repeated ones.
+/// Maximum number of pages in a scan. No range has that many keys, so the checker finds repeated ones.
 pub(crate) const PAGES_MAX: usize = 32;
 pub(crate) const NOT_OPEN: Failure = Failure::Refused("the watch has ended");
 

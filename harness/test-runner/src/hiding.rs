@@ -21,7 +21,8 @@ use nix::unistd::geteuid;
 use crate::program::PROGRAMS;
 use crate::requirement::Requirement;
 
-/// `folder` is the test's own. Must be called while the process has one thread.
+/// Hides the programs and kernel features that the test has not declared. `folder` is the test's temporary folder. Must
+/// be called while the process has one thread.
 pub(crate) fn hide_all_but(declared: &BTreeSet<Requirement>, folder: &Path) {
     hide_programs(declared, folder);
     let mut refused_calls = Vec::new();

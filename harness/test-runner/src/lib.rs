@@ -31,9 +31,9 @@ use nix::sys::signal::{SigHandler, SigSet, Signal, signal};
 use group::Group;
 pub use requirement::{Requirement, ordinary_user};
 
-/// The first argument of the process of one test. Its name and a temporary folder follow.
+/// The first argument of a child process that runs one test. The test's name and a temporary folder follow.
 const ONE_TEST: &str = "--one-test";
-/// Most tests at a time; their nodes share one disk.
+/// Maximum number of concurrent tests; their nodes share one disk.
 const THREADS_MAX: usize = 8;
 /// Prints the time of each test, like the option of Rust's own test programs.
 const REPORT_TIME: &str = "--report-time";
@@ -42,8 +42,8 @@ const QUICK_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 const TIMEOUT: Duration = Duration::from_secs(30 * 60);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A test, which fails by a panic. The constructor names its tier (see the crate `test-tiers`). It
-/// gets its requirements from the machine, and nothing else.
+/// A test, which fails by panicking. The constructor names its tier (see the crate `test-tiers`). It can use only the
+/// requirements that it declares.
 pub struct Test {
     name: String,
     requirements: BTreeSet<Requirement>,
@@ -111,7 +111,7 @@ pub fn main(tests: Vec<Test>, per_core: usize) -> ! {
     std::process::exit(0)
 }
 
-/// Ignored and blocked signals are inherited: `nohup` ignores SIGHUP, and a shell's `&` SIGINT.
+/// Resets ignored and blocked signals, which are inherited: `nohup` ignores SIGHUP, and a shell's `&` SIGINT.
 fn reset_signals() {
     let set_by_rust = [Signal::SIGPIPE, Signal::SIGSEGV, Signal::SIGBUS];
     for inherited in Signal::iterator().filter(|other| !set_by_rust.contains(other)) {
@@ -166,7 +166,7 @@ fn run_all(mut tests: Vec<Test>, per_core: usize) -> ! {
     conclusion.exit()
 }
 
-/// Runs a test in a process of its own. A failure has its output.
+/// Runs a test in a child process. The error contains the test's output.
 fn run_in_child(name: &str, shows_output: bool, timeout: Duration) -> Result<(), Failed> {
     let folder = tempfile::Builder::new().prefix("breakwater-test-").tempdir_in("/tmp")?;
     let output = folder.path().join("output");

@@ -1,4 +1,4 @@
-//! Tries what the kernel allows a user. That needs a process with one thread, so a child does it.
+//! Probes which kernel features a user may use. That needs a single-threaded process, so a child does it.
 
 use std::io::Write;
 use std::os::unix::process::CommandExt;
@@ -21,7 +21,7 @@ pub(crate) fn as_caller() -> &'static [Missing] {
     &MISSING
 }
 
-/// The requirements that an ordinary user lacks. Only root can ask.
+/// The requirements that an unprivileged user lacks. Only root may call this.
 pub(crate) fn as_ordinary_user() -> &'static [Missing] {
     static MISSING: LazyLock<Vec<Missing>> = LazyLock::new(|| {
         ask(child().uid(ORDINARY_UID).gid(ORDINARY_UID)).unwrap_or_else(|error| {
@@ -82,7 +82,8 @@ fn requirement_with(capability: Capability) -> Option<Requirement> {
     }
 }
 
-/// Only a refusal by the machine counts. Any other error is a defect, which the tests must show.
+/// Tries to start a simulation. It counts as missing only if the machine forbids it; any other error is a bug that the
+/// tests must expose.
 fn try_simulation() -> Option<Missing> {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let options = WorldOptions {

@@ -71,7 +71,7 @@ impl Program {
         }
     }
 
-    /// Its path, or only its name if it may be anywhere on the PATH.
+    /// The program's path, or only its name if it may be anywhere on the PATH.
     fn expected(&self) -> PathBuf {
         let folder = match self.place {
             Place::Packaged(folder) => folder.into(),

@@ -48,7 +48,7 @@ pub enum Requirement {
 pub(crate) struct Missing {
     pub(crate) requirement: Requirement,
     pub(crate) reason: String,
-    /// The command that enables it.
+    /// The command that makes the requirement available.
     pub(crate) remedy: String,
 }
 

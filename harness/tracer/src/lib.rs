@@ -81,7 +81,7 @@ pub fn trace_world(_: WorldOptions, _: Setup) -> Result<(Outcome, NodeData), Wor
     Err(WorldError::Forbidden("simulation needs x86-64\nhint: use --world real".to_owned()))
 }
 
-/// Changes nothing, because no world can run here.
+/// Does nothing, because simulation is not supported on this platform.
 #[cfg(not(target_arch = "x86_64"))]
 pub fn restore(
     _: &Snapshot,

@@ -44,7 +44,7 @@ fn generate(descriptors: &FileDescriptorSet, with_server: bool) -> Result<tempfi
     Ok(folder)
 }
 
-/// Fails if a file of `fresh` is another one in `committed`, or puts it there if `UPDATE_EXPECT` is set.
+/// Fails if a file in `fresh` differs from its copy in `committed`; updates the copy if `UPDATE_EXPECT` is set.
 fn compare(fresh: &Path, committed: &Path) -> Result<()> {
     for entry in fs::read_dir(fresh)? {
         let entry = entry?;

@@ -1,4 +1,4 @@
-//! Operations for operators.
+//! Admin operations.
 
 use std::future::Future;
 use std::time::Duration;
@@ -24,12 +24,12 @@ impl Client {
         self.status_of_group(0).await
     }
 
-    /// The status of one of its groups.
+    /// The status of one group on the node that answers.
     pub async fn status_of_group(&mut self, group: u32) -> Result<StatusResponse, ClientError> {
         Ok(self.status_and_repairs(group).await?.answer)
     }
 
-    /// The status of one of its groups, and all its groups that are under repair.
+    /// The status of one group on the node that answers, and all of that node's groups that are under repair.
     pub async fn status_and_repairs(
         &mut self,
         group: u32,

@@ -1,4 +1,4 @@
-//! Attempts of an operation: their addresses, timeouts and number.
+//! The retry loop of an operation: which address each attempt uses, its timeout, and how often to try.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -20,8 +20,7 @@ use crate::kv::pipelined_response::Response;
 use crate::kv::{PipelineError, PipelinedRequest};
 use crate::status::DIFFERENT_CLUSTERS;
 
-/// The server accepts no larger requests. This is checked here, because the error of the gRPC
-/// library looks like a broken connection.
+/// Maximum request size that the server accepts. Checked here, because gRPC's own error looks like a broken connection.
 const REQUEST_BYTES_MAX: usize = 4_000_000;
 
 /// Can an attempt with an unknown outcome be repeated?
@@ -229,7 +228,7 @@ impl Attempt {
     }
 }
 
-/// A small random number generator (SplitMix64), which is enough to spread pauses.
+/// A small random number generator (SplitMix64), which is enough for backoff jitter.
 #[derive(Debug, Clone)]
 pub(super) struct Random(pub(super) u64);
 

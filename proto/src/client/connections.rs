@@ -1,4 +1,4 @@
-//! Connections to nodes, and the knowledge that clients with shared connections share.
+//! Connections to nodes, and the state (leader, cluster id, leases) that sibling clients share.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -30,20 +30,20 @@ const WINDOW_BYTES: u32 = 4 << 20;
 #[derive(Debug, Default)]
 pub(super) struct Connections {
     shared: Mutex<Shared>,
-    /// Held while a client compares the clusters of its addresses.
+    /// Held while a client checks that all its addresses belong to one cluster.
     pub(super) comparing: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug, Default)]
 struct Shared {
     open: BTreeMap<String, Connection>,
-    /// The cluster that all calls name.
+    /// The cluster identity that is sent with every call.
     cluster: Option<NamedCluster>,
-    /// Were the clusters of the addresses found to agree?
+    /// Whether all addresses were found to belong to one cluster.
     is_compared: bool,
     /// The address of the leader, according to a node.
     leader: Option<String>,
-    /// The number of clients that share this, apart from the first.
+    /// The number of sibling clients that share this state, apart from the first.
     siblings: u64,
     /// The time until which each lease exists for certain. Entries that have passed are removed
     /// when another one is added.
@@ -55,7 +55,7 @@ struct Shared {
 pub(super) struct Connection {
     pub(super) address: String,
     pub(super) channel: Channel,
-    /// The token and the cluster.
+    /// The request headers with the token and the cluster identity.
     headers: Arc<MetadataMap>,
     /// Opened by the first request that uses it.
     pipeline: Option<Pipeline>,
@@ -76,7 +76,7 @@ impl Connections {
         self.connect_boxed(address, security, timeout).await
     }
 
-    /// This future is large, and every request would carry and copy it.
+    /// Connects in a boxed future, because the future is large and every request would otherwise carry and copy it.
     fn connect_boxed<'a>(
         &'a self,
         address: &'a str,
@@ -141,7 +141,7 @@ impl Connections {
         self.lock().cluster.clone()
     }
 
-    /// Sets the cluster that calls name, and removes the connections that name another one.
+    /// Sets the cluster identity that calls send, and drops the connections that send another one.
     pub(super) fn set_cluster(&self, cluster: Option<NamedCluster>) {
         let mut shared = self.lock();
         let founders = cluster.as_ref().map(|it| it.founders.as_bytes());
@@ -182,7 +182,7 @@ impl Connections {
         self.lock().leases.get(&lease).copied()
     }
 
-    /// A number for the next client that shares this, from 1.
+    /// A number for the next sibling client, from 1.
     pub(super) fn next_sibling(&self) -> u64 {
         let mut shared = self.lock();
         shared.siblings += 1;

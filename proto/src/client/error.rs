@@ -31,7 +31,7 @@ impl ClientError {
         matches!(self, ClientError::Indefinite(_))
     }
 
-    /// The error of the attempt that decided.
+    /// The failure of the attempt that determined this error.
     pub fn failure(&self) -> &Failure {
         match self {
             ClientError::Definite(failure) | ClientError::Indefinite(failure) => failure,

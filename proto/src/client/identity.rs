@@ -15,7 +15,7 @@ use super::options::ClientOptions;
 use crate::kv::ErrorKind;
 use crate::status::DIFFERENT_CLUSTERS;
 
-/// The longest time for which a silent node delays the first operation.
+/// Maximum time for which an unresponsive node delays the first operation.
 const PATIENCE_MAX: Duration = Duration::from_secs(1);
 
 /// The identity of a cluster, and the address that reported it.
@@ -65,7 +65,8 @@ impl Client {
         })
     }
 
-    /// The identities that the nodes report, and whether any node has one or will never tell.
+    /// The cluster identities that the nodes report, and whether the check is settled: a node has an identity, or
+    /// cannot report one at all.
     async fn ask_all(&self, deadline: Instant) -> (Vec<NamedCluster>, bool) {
         let left = deadline.saturating_duration_since(Instant::now());
         let patience = self.options.connect_timeout.min(PATIENCE_MAX).min(left / 2);

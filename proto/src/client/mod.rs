@@ -54,8 +54,8 @@ pub use crate::admin::change_members_request::Change as MemberChange;
 pub use crate::admin::{Group, ListGroupsResponse, ListMembersResponse, Member, StatusResponse};
 pub use crate::kv::{ErrorKind, ReadMode, Relation};
 
-/// The code of an `async fn` is compiled in each crate that awaits it, at that crate's level of
-/// optimisation. Behind this type it is compiled once, here.
+/// A boxed future. An `async fn` is compiled in each crate that awaits it, at that crate's optimisation level; behind
+/// this type it is compiled once, here.
 type BoxFuture<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// [`Endpoint::connect`] for all crates, so that the client side of HTTP/2 is compiled once.

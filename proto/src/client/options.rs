@@ -13,7 +13,7 @@ pub struct ClientOptions {
     pub attempt_timeout: Duration,
     /// Time limit for connecting.
     pub connect_timeout: Duration,
-    /// Attempts of an operation, at most; 1 disables retries.
+    /// Maximum number of attempts of an operation; 1 disables retries.
     pub attempts_max: u32,
     /// The pause before the second attempt. It doubles with each attempt. The actual pause is a
     /// random time between half of it and all of it, so that clients that failed together do not
@@ -28,7 +28,7 @@ pub struct ClientOptions {
     pub travel: Travel,
     /// TLS and the client's credentials.
     pub security: Security,
-    /// Seed of the random pauses.
+    /// Seed of the backoff jitter.
     pub seed: u64,
 }
 

@@ -33,15 +33,15 @@ use crate::kv::pipelined_request::Request as KvRequest;
 use crate::kv::pipelined_response::Response as KvResponse;
 use crate::kv::{ErrorKind, PipelineRequest, PipelineResponse, PipelinedRequest};
 
-/// Size at which a frame is closed ...
+/// Size in bytes at which a frame is closed.
 const FRAME_BYTES_MAX: usize = 1 << 20;
-/// ... or its number of requests.
+/// Number of requests at which a frame is closed.
 const FRAME_REQUESTS_MAX: usize = 1_024;
-/// Requests of a pipeline that may wait for their answers.
+/// Maximum number of unanswered requests in a pipeline.
 const IN_FLIGHT_MAX: usize = 16_384;
-/// Size of the requests that were not sent yet.
+/// Maximum total size of the queued requests that are not sent yet.
 const WAITING_BYTES_MAX: usize = 64 << 20;
-/// Size of a frame with replies. The last reply may exceed it.
+/// Maximum size of a frame with replies. The last reply may exceed it.
 const REPLY_BYTES_MAX: usize = 64 << 20;
 
 /// The reason why a request has no reply.
@@ -67,7 +67,7 @@ pub enum PipelineCut {
 }
 
 impl PipelineCut {
-    /// The error of requests that were not sent, when the stream ended with this one.
+    /// The error for requests that were not sent yet, when the stream ended with this error.
     fn of_unsent(&self) -> PipelineCut {
         match self {
             PipelineCut::Lost(reason) => PipelineCut::NotSent(reason.clone()),
@@ -337,7 +337,7 @@ fn unsent_bytes(request: &PipelinedRequest) -> usize {
     request.encoded_len() - id_bytes
 }
 
-/// The frames for the node.
+/// The stream of request frames that is sent to the node.
 struct Frames(Arc<Shared>);
 
 impl Stream for Frames {

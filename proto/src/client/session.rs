@@ -40,8 +40,8 @@ impl Client {
         self.open_session_until(Instant::now() + self.options.timeout).await
     }
 
-    /// Closes the session, and continues without one. A session that is not closed uses up room in
-    /// the cluster until another one needs it.
+    /// Closes the session, and continues without one. An unclosed session occupies a slot in the cluster until a new
+    /// session needs it.
     pub async fn close_session(&mut self) -> Result<(), ClientError> {
         let Some(session) = self.session.take() else { return Ok(()) };
         let deadline = Instant::now() + self.options.timeout;
@@ -132,7 +132,7 @@ impl Client {
     }
 }
 
-/// Has the session expired, and had the request no effect?
+/// Whether the error says that the session has expired and the request had no effect.
 fn is_expired(error: &ClientError) -> bool {
     !error.is_indefinite() && error.failure().kind == Some(ErrorKind::SessionExpired)
 }

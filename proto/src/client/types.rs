@@ -26,7 +26,7 @@ pub struct KeyValue {
     pub revision: u64,
     /// Writes of the key since it was created, from 1.
     pub version: u64,
-    /// The lease that the key ends with; 0 for none.
+    /// The lease whose end deletes the key; 0 for none.
     pub lease: u64,
 }
 
@@ -53,7 +53,7 @@ pub struct Written {
 pub struct Swapped {
     /// The revision, and the node that answered.
     pub header: Header,
-    /// Was it set?
+    /// Whether the comparison matched, so that the key was set.
     pub swapped: bool,
     /// The previous value.
     pub previous: Option<KeyValue>,

@@ -13,7 +13,7 @@ use super::types::{Header, KeyValue, header, key_value};
 use crate::kv::kv_client::KvClient;
 use crate::kv::{WatchRequest, WatchResponse};
 
-/// Size of a reply, at most. A revision is never split.
+/// Maximum size of a reply. A revision is never split.
 const REPLY_BYTES_MAX: usize = 64 << 20;
 
 /// A key changed.

@@ -55,32 +55,31 @@ use crate::cluster_id::ClusterId;
 use crate::data_dir_error::DataDirError;
 use crate::types::NodeId;
 
-/// The time for which a single first member listens for the members of an earlier cluster. They
-/// dial at least once a second (`transport/peer_link.rs`). A request that arrives meanwhile is
-/// retried for longer, so it succeeds in a new cluster.
+/// How long a sole initial member waits for calls from members of an earlier cluster. They dial at least once a second
+/// (`transport/peer_link.rs`). A request that arrives meanwhile is retried for longer, so it succeeds in a new cluster.
 pub const FOUNDING_WAIT: Duration = Duration::from_millis(1_250);
 
 /// The role of a node in the bootstrap of its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Standing {
-    /// The node is to begin a cluster, and has not met all other first members yet.
+    /// The node is to bootstrap a cluster, and has not met all other initial members yet.
     #[serde(rename = "gathering")]
     Bootstrapping,
-    /// The node is one of the members that the cluster began with.
+    /// The node is one of the cluster's initial members.
     Founder,
     /// The node was added later, or is going to be.
     Joined,
 }
 
-/// The record of a node about the founders, as it is stored in the data directory.
+/// What a node stores in its data directory about the founders, the cluster's initial members.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FoundersRecord {
     /// The node's own role.
     pub standing: Standing,
-    /// The incarnations of the first members that the node has met. During the bootstrap, an entry
-    /// for the node itself means that an existing cluster has claimed it as a member.
+    /// The incarnations (data directory ids) of the initial members that the node has met. During the bootstrap, an
+    /// entry for the node itself means that an existing cluster has claimed it as a member.
     pub incarnations: BTreeMap<u64, u64>,
 }
 
@@ -116,7 +115,7 @@ pub struct Greeting {
 /// A peer was refused, or its identity could not be stored.
 #[derive(Debug, thiserror::Error)]
 pub enum MeetError {
-    /// The peer was a first member, with another data directory.
+    /// The peer was an initial member, but now has another data directory.
     #[error(
         "node {0} has lost its data: its data directory is not the one that it began this cluster \
          with\nhint: remove it (`ctl member remove {0}`), delete its data, start it with \
@@ -146,7 +145,7 @@ pub type Keep = Box<dyn Fn(&FoundersRecord) -> Result<(), DataDirError> + Send +
 pub struct Founders {
     node: NodeId,
     incarnation: u64,
-    /// The first members except for this node.
+    /// The initial members, except for this node.
     others: BTreeSet<NodeId>,
     state: Mutex<State>,
     standing: watch::Sender<Standing>,
@@ -213,15 +212,15 @@ impl Founders {
         Ok(founders)
     }
 
-    /// Lets the bootstrap end. Waits for the disk.
+    /// Lets the bootstrap end. Blocks on disk I/O.
     pub fn stop_listening(&self) -> Result<(), DataDirError> {
         let mut state = self.lock();
         state.is_listening = false;
         self.begin(&mut state)
     }
 
-    /// Records that a member of the cluster `named` looks for this node. If that cluster began
-    /// without this data directory, the bootstrap never ends. Waits for the disk.
+    /// Records that a member of the cluster `named` has called this node. If that cluster began without this data
+    /// directory, the bootstrap never ends. Blocks on disk I/O.
     pub fn called_by(&self, peer: NodeId, named: &ClusterId) -> Result<(), DataDirError> {
         let mut state = self.lock();
         // Another first member holds up the bootstrap by its own refusal.
@@ -261,8 +260,7 @@ impl Founders {
         let _ = standing.wait_for(|standing| *standing != Standing::Bootstrapping).await;
     }
 
-    /// Checks the identity of a peer, and stores its incarnation if that is necessary. Waits for
-    /// the disk.
+    /// Checks the identity of a peer, and stores its incarnation if necessary. Blocks on disk I/O.
     pub fn hear(&self, peer: Greeting) -> Result<(), MeetError> {
         let mut state = self.lock();
         self.recognise(&mut state, peer)?;
@@ -331,14 +329,14 @@ impl Founders {
         }
     }
 
-    /// Records that a peer has stored this node's incarnation. Waits for the disk.
+    /// Records that a peer has stored this node's incarnation. Blocks on disk I/O.
     pub fn known_to(&self, peer: NodeId) -> Result<(), MeetError> {
         let mut state = self.lock();
         state.known_to.insert(peer);
         self.begin(&mut state).map_err(|source| MeetError::Keep { node: peer, source })
     }
 
-    /// Completes the bootstrap if all first members have met.
+    /// Completes the bootstrap if all initial members have met.
     fn begin(&self, state: &mut State) -> Result<(), DataDirError> {
         let mut record = state.record.clone();
         let all_met = self.others.iter().all(|other| {

@@ -39,7 +39,7 @@ impl ClusterId {
         self.founders.iter().any(|(node, own)| other.founders.get(node) == Some(own))
     }
 
-    /// Are both known, and of different clusters?
+    /// Whether both ids are known, and belong to different clusters.
     pub fn is_foreign_to(&self, other: &ClusterId) -> bool {
         self.is_known() && other.is_known() && !self.matches(other)
     }

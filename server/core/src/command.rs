@@ -43,7 +43,7 @@ pub struct LogCommand {
     /// them and use their settings, which must be the same on all nodes of that version.
     #[prost(message, optional, tag = "15")]
     pub session_limits: Option<SessionLimits>,
-    /// The least [`COMMAND_VERSION`] of a build that understands all of it. The leader fills it in.
+    /// The lowest [`COMMAND_VERSION`] that understands the whole command. The leader fills it in.
     #[prost(uint32, tag = "16")]
     pub needs: u32,
 }
@@ -84,7 +84,7 @@ pub enum Command {
     /// Take a step of a change of the shard map.
     #[prost(message, tag = "14")]
     Shards(ShardCommand),
-    /// Say that the client of a session lives.
+    /// A keep-alive: says that the client of a session is still alive.
     #[prost(message, tag = "17")]
     KeepSession(KeepSession),
     /// End a session.
@@ -101,7 +101,7 @@ pub struct Put {
     /// Any bytes; an empty value is a value.
     #[prost(bytes = "bytes", tag = "2")]
     pub value: Bytes,
-    /// The lease that the key ends with from now on; 0 for none.
+    /// The lease whose end deletes the key from now on; 0 for none.
     #[prost(uint64, tag = "3")]
     pub lease: u64,
 }
@@ -137,8 +137,7 @@ pub struct Append {
     /// Added at the end; a key that does not exist counts as empty.
     #[prost(bytes = "bytes", tag = "2")]
     pub suffix: Bytes,
-    /// The longest value that may come out of it (bytes). In the command, because all replicas must
-    /// decide alike.
+    /// Maximum size of the resulting value, in bytes. It is part of the command so that all replicas decide alike.
     #[prost(uint64, tag = "3")]
     pub value_bytes_max: u64,
 }
@@ -146,13 +145,13 @@ pub struct Append {
 /// See [`Command::Txn`].
 #[derive(Clone, PartialEq, Eq, Hash, Message)]
 pub struct Txn {
-    /// All of them must hold.
+    /// The comparisons, all of which must hold.
     #[prost(message, repeated, tag = "1")]
     pub compare: Vec<Comparison>,
-    /// Performed if they do, in order.
+    /// The steps to perform, in order, if all comparisons hold.
     #[prost(message, repeated, tag = "2")]
     pub then: Vec<TxnOperation>,
-    /// Performed if one does not, in order.
+    /// The steps to perform, in order, if a comparison fails.
     #[prost(message, repeated, tag = "3")]
     pub otherwise: Vec<TxnOperation>,
 }
@@ -236,7 +235,7 @@ pub struct Versioned {
     /// Writes of the key since it was created, from 1.
     #[prost(uint64, tag = "3")]
     pub version: u64,
-    /// The lease that the key ends with; 0 for none.
+    /// The lease whose end deletes the key; 0 for none.
     #[prost(uint64, tag = "4")]
     pub lease: u64,
 }
@@ -259,13 +258,13 @@ pub struct Outcome {
     /// For a lock, or an unlock with another token: the current holder.
     #[prost(message, optional, tag = "5")]
     pub holder: Option<LockHolder>,
-    /// Was it too long to be remembered, so that a retry does not hear what was found?
+    /// Whether the outcome was too large to store in the session, so that a retry gets it without the values read.
     #[prost(bool, tag = "6")]
     pub is_cut: bool,
 }
 
 impl Outcome {
-    /// The result without the values that were found.
+    /// The outcome without the values that the command read.
     pub(crate) fn without_findings(self) -> Outcome {
         Outcome { is_cut: true, previous: None, results: Vec::new(), ..self }
     }
@@ -299,8 +298,7 @@ pub enum OutcomeKind {
     ValueTooLong = 5,
     /// The key belongs to another group. Nothing was changed.
     WrongGroup = 6,
-    /// The limit of sessions is reached, and no client is silent for long enough. Nothing was
-    /// changed.
+    /// The session limit is reached, and no session has been idle for long enough to expire. Nothing was changed.
     TooManySessions = 7,
 }
 

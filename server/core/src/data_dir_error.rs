@@ -11,17 +11,17 @@ pub const DATA_FORMAT: u32 = 4;
 /// A data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum DataDirError {
-    /// The file system refused.
+    /// A file operation failed.
     #[error("{what} {}: {source}", path.display())]
     Io {
         /// The operation, as a verb phrase.
         what: &'static str,
-        /// On which file.
+        /// The file on which the operation failed.
         path: PathBuf,
         /// The error of the operating system.
         source: io::Error,
     },
-    /// Another process has it.
+    /// Another process has locked the directory.
     #[error("use data directory {}: another process is using it\n\
              hint: stop that process, or give each node its own --data directory", path.display())]
     Locked {
@@ -48,7 +48,7 @@ pub enum DataDirError {
         /// The error in the map.
         source: ShardMapError,
     },
-    /// Another version of the store wrote it.
+    /// Another version of the store wrote the directory.
     #[error("use data directory {}: it has format {found}, and this build reads format \
              {DATA_FORMAT}\nhint: use the version of the server that wrote it, or replace the node by \
              one with an empty data directory", path.display())]
@@ -81,7 +81,7 @@ pub enum DataDirError {
 /// The content of a file was changed, or is incomplete.
 #[derive(Debug, thiserror::Error)]
 pub enum CheckedFileError {
-    /// Some of it has changed, or is missing.
+    /// The checksum does not match: part of the content has changed or is missing.
     #[error("its checksum is missing or wrong")]
     Checksum,
     /// The checksum is right, and the content is not what this program writes.

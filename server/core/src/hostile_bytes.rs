@@ -1,4 +1,4 @@
-//! Random and mutilated bytes, for tests of the decoders of bytes from outside.
+//! Random and corrupted bytes, for testing decoders of untrusted input.
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;

@@ -1,4 +1,4 @@
-//! Reads files past the kernel's cache, which hides damage on the disk while it has their pages.
+//! Reads files bypassing the page cache, which hides damage on the disk while it holds their pages.
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
@@ -17,9 +17,9 @@ const DIRECT: i32 = 0;
 pub enum Condition {
     #[default]
     Intact,
-    /// They could not be read, which a restart does not repair.
+    /// The files could not be read, which a restart does not repair.
     Unread,
-    /// A start repairs them from a peer.
+    /// The files are damaged; a restart repairs them from a peer.
     Damaged,
 }
 

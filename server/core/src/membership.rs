@@ -19,7 +19,7 @@ pub struct Configuration {
     /// The voters before the change that is under way; otherwise empty.
     #[prost(uint64, repeated, tag = "2")]
     pub voters_outgoing: Vec<u64>,
-    /// Those who follow the log without a vote.
+    /// The members that replicate the log but do not vote.
     #[prost(uint64, repeated, tag = "3")]
     pub learners: Vec<u64>,
     /// Voters that become learners when the change is complete.
@@ -48,7 +48,7 @@ impl Configuration {
         }
     }
 
-    /// Everyone in it, voting or not.
+    /// All members, voting or not.
     pub fn members(&self) -> BTreeSet<NodeId> {
         let all = [&self.voters, &self.voters_outgoing, &self.learners, &self.learners_next];
         all.into_iter().flatten().map(|&node| NodeId(node)).collect()

@@ -1,7 +1,7 @@
 //! The rule for everything that removes, truncates or overwrites a file: **nothing that may be the
 //! last copy is destroyed until its replacement is durable.**
 //!
-//! A caller names the [`Ground`] on which its data is no last copy. Damage is no ground: a damaged
+//! A caller names the [`RemovalReason`] on which its data is no last copy. Damage is no ground: a damaged
 //! file may have the only copy of its intact parts, and the damage may pass. Such files are moved to
 //! an [`Aside`], where a repair, `verify` and `recover` read them. They are discarded when all
 //! replicas of the node are whole again (`driver/repairs.rs`).
@@ -20,13 +20,13 @@ use std::path::{Path, PathBuf};
 
 /// The name of the folder in `log/` and in `state/` that has the files which are set aside.
 pub const ASIDE: &str = "damaged";
-/// Folders in one [`Aside`]. Further damage before the end of a repair stops the node.
+/// Maximum number of folders in one [`Aside`]. Further damage before the end of a repair stops the node.
 const FOLDERS_MAX: usize = 16;
 
-/// The reason why data is not the last copy of anything.
+/// The reason why it is safe to destroy some data, which must never be the last copy of anything.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ground {
-    /// It never counted: a temporary file, or a copy that was being made.
+pub enum RemovalReason {
+    /// The data was never in use: a temporary file, or an unfinished copy.
     Unfinished,
     /// Other data with all of its content, or with a later state, is durable.
     Replaced,
@@ -36,7 +36,7 @@ pub enum Ground {
 }
 
 /// Removes a file, or a directory with its content, if it is there.
-pub fn remove(path: &Path, ground: Ground) -> io::Result<()> {
+pub fn remove(path: &Path, ground: RemovalReason) -> io::Result<()> {
     tracing::trace!(?ground, "remove {}", path.display());
     match if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) } {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
@@ -45,14 +45,17 @@ pub fn remove(path: &Path, ground: Ground) -> io::Result<()> {
 }
 
 /// Cuts the end of a file off, or extends it with zeros.
-pub(crate) fn resize(file: &File, size: u64, ground: Ground) -> io::Result<()> {
+pub(crate) fn resize(file: &File, size: u64, ground: RemovalReason) -> io::Result<()> {
     tracing::trace!(?ground, size, "resize a file");
     file.set_len(size)
 }
 
 /// Writes a new manifest for the tables in a directory, and moves damaged tables out of it.
 #[cfg(feature = "rocksdb")]
-pub(crate) fn rebuild_manifest(directory: &Path, ground: Ground) -> Result<(), rocksdb::Error> {
+pub(crate) fn rebuild_manifest(
+    directory: &Path,
+    ground: RemovalReason,
+) -> Result<(), rocksdb::Error> {
     tracing::trace!(?ground, "rebuild the manifest in {}", directory.display());
     rocksdb::DB::repair(&rocksdb::Options::default(), directory)
 }
@@ -75,8 +78,8 @@ pub fn copy(from: &Path, to: &Path) -> io::Result<()> {
     io::copy(&mut File::open(from)?, &mut File::create_new(to)?).map(drop)
 }
 
-/// Creates a file that does not count yet. One that is left from before is removed and not truncated:
-/// a power loss during its rename may have left it as a second name of the file in use.
+/// Creates a temporary file. A leftover one is removed rather than truncated: a power loss during its rename may have
+/// left it as a second name of the file in use.
 pub fn create_unfinished(path: &Path) -> io::Result<File> {
     match File::create_new(path) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {
@@ -96,13 +99,13 @@ impl Aside {
         Ok(self.numbers()?.into_iter().map(|number| self.0.join(number.to_string())).collect())
     }
 
-    /// Creates the place durably, as the record of a loss that left no files.
+    /// Creates the folder durably, to record a loss that left no files.
     #[cfg(feature = "rocksdb")]
     pub(crate) fn create(&self) -> io::Result<()> {
         create_directory(&self.0)
     }
 
-    /// Makes a directory the next folder, durably.
+    /// Moves a whole directory aside as the next numbered folder, durably.
     #[cfg(feature = "rocksdb")]
     pub(crate) fn take_directory(&self, directory: &Path) -> io::Result<()> {
         rename(directory, &self.next_folder()?)?;
@@ -126,13 +129,13 @@ impl Aside {
             copy(&directory.join(name), &folder.join(name)).and_then(|()| sync(&folder.join(name)))
         });
         if copied.is_err() {
-            remove(&folder, Ground::Unfinished)?;
+            remove(&folder, RemovalReason::Unfinished)?;
         }
         copied.and_then(|()| sync(&folder))
     }
 
     /// Deletes all folders. Files that stay because of an error only take space.
-    pub(crate) fn discard(&self, ground: Ground) {
+    pub(crate) fn discard(&self, ground: RemovalReason) {
         if !self.0.exists() {
             return;
         }
@@ -256,7 +259,7 @@ mod tests {
         for (round, folder) in aside.folders().unwrap().iter().enumerate() {
             assert_eq!(fs::read_to_string(folder.join("file")).unwrap(), round.to_string());
         }
-        aside.discard(Ground::Replaced);
+        aside.discard(RemovalReason::Replaced);
         assert!(!aside.0.exists());
     }
 }

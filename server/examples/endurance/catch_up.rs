@@ -13,7 +13,7 @@ use super::{CLIENTS, Nodes, key, start_node, value};
 
 /// The state is made of values of this size.
 const FILLER_BYTES: usize = 64 << 10;
-/// While the follower is away, so many entries are written: more than the others keep for it.
+/// Number of entries written while the follower is down: more than the others keep for it.
 const MISSED_ENTRIES: u64 = 40_000;
 
 pub(super) struct CatchUp {

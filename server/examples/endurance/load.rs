@@ -10,11 +10,11 @@ use tokio::task::JoinSet;
 
 use super::{key, value};
 
-/// Writes that may be under way at once.
+/// Maximum number of concurrent writes.
 const WRITERS: usize = 512;
-/// Attempts at one write.
+/// Maximum number of attempts of one write.
 const ATTEMPTS_MAX: u32 = 20;
-/// Keys that are written over and over.
+/// Number of distinct keys, which are overwritten repeatedly.
 const KEYS: u64 = 100_000;
 
 /// Writes that start on a schedule, in the background, until it is ended.
@@ -30,7 +30,7 @@ struct Shared {
     next: AtomicU64,
     written: AtomicU64,
     stop: AtomicBool,
-    /// Microseconds from when each write was due until it was answered.
+    /// The latency of each write in microseconds, from its scheduled time to its answer.
     latencies: Mutex<Vec<u32>>,
 }
 

@@ -36,8 +36,8 @@ use load::Load;
 const CLIENTS: u64 = 128;
 /// Time limit for a node's first answer.
 const PATIENCE: Duration = Duration::from_secs(120);
-/// The memory is stable if it grows by no more than this fraction, and this many bytes, after the
-/// first third of the time.
+/// The memory counts as stable if, after the first third of the time, it grows by no more than this fraction plus a
+/// fixed number of bytes.
 const GROWTH_MAX: f64 = 0.1;
 const GROWTH_BYTES_MAX: u64 = 16 << 20;
 
@@ -197,7 +197,7 @@ impl Nodes {
         Client::new(self.addresses.clone(), options)
     }
 
-    /// Resident memory of each, in bytes.
+    /// The resident memory of each node, in bytes.
     fn memory(&self) -> anyhow::Result<Vec<u64>> {
         self.processes.iter().map(|process| resident(process.0.id())).collect()
     }

@@ -69,7 +69,7 @@ struct Meta {
     format: u32,
     cluster: String,
     node: u64,
-    /// A random number, never 0, by which this directory is told from all others.
+    /// A random id, never 0, that distinguishes this directory from all others.
     incarnation: u64,
 }
 

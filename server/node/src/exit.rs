@@ -1,4 +1,4 @@
-//! The end of a process in which RocksDB may still be at work.
+//! Exits a process in which RocksDB's threads may still be running.
 
 use std::io::Write;
 

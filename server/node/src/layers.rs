@@ -29,7 +29,7 @@ use tonic::metadata::MetadataMap;
 
 use crate::driver::PeerSender;
 
-/// The layers of one node.
+/// Hooks that wrap the parts of one node.
 pub trait Layers: Debug + Send + Sync {
     /// The log store that the node uses in the place of `store`.
     fn log_store(&self, store: Box<dyn LogStore>) -> Box<dyn LogStore> {
@@ -63,7 +63,7 @@ pub trait Layers: Debug + Send + Sync {
         server_core::bootstrap::FOUNDING_WAIT
     }
 
-    /// Does an open watch go on behind changes that the node does not remember, instead of ending?
+    /// Whether an open watch skips changes that the node no longer has, instead of ending.
     fn watch_skips_gap(&self) -> bool {
         false
     }
@@ -145,7 +145,7 @@ pub trait StateMachineLayer: Debug + Send {
         Ok(())
     }
 
-    /// Called with the new state after that.
+    /// Called with the new state after a snapshot was installed.
     fn after_install(&mut self, _new: &mut dyn StateStore) -> Result<(), StateStoreError> {
         Ok(())
     }

@@ -21,10 +21,10 @@ use server_core::membership::Configuration;
 use server_core::raft_log_bridge::raft_logger;
 use server_core::replica::{CompactionConfig, ReplicaConfig};
 use server_core::shard::{ShardGroup, ShardMap};
-use server_core::state_machine::{KeepingSnapshots, MemoryStateStores};
+use server_core::state_machine::{MemoryStateStores, WithSnapshotRetention};
 use server_core::types::{GroupId, NodeId};
 
-/// Leases that may exist at once.
+/// Maximum number of leases.
 const LEASES_MAX: usize = 100_000;
 /// Limit for the log of one group if the log is on disk and mostly out of memory.
 const LOG_BYTES_ON_DISK_MAX: u64 = 2 << 30;
@@ -83,7 +83,7 @@ pub fn open(
         None => {
             let log = Box::new(MemoryLogStore::new());
             let node_config = node_config(config, bootstrap(config, &first), metrics, layers);
-            let states = KeepingSnapshots { stores: MemoryStateStores, count };
+            let states = WithSnapshotRetention { stores: MemoryStateStores, count };
             let founders = Some(Arc::clone(founders));
             let node = Node::start_within(
                 None,
@@ -124,7 +124,7 @@ pub fn open(
                 None if log.has_taken_part() => BTreeMap::new(),
                 None => bootstrap(config, &first),
             };
-            let states = KeepingSnapshots { stores: states, count };
+            let states = WithSnapshotRetention { stores: states, count };
             let disk = crate::space::Disk::watch(data.log(), data.state(), Arc::clone(&metrics));
             let disk = disk.map_err(crate::driver::StartError::Thread)?;
             let space = crate::space::SpaceConfig {
@@ -161,7 +161,7 @@ pub fn open(
     }
 }
 
-/// The newest commands that this node admits.
+/// The newest command version that this node admits.
 #[cfg(feature = "rocksdb")]
 fn command_version(data: &DataDir) -> Result<u32, ServerError> {
     let version = data.command_version()?;

@@ -7,9 +7,9 @@ use std::io;
 
 use crate::security::OVERFLOW_SOCKETS_MAX;
 
-/// Files that clients cannot take, for the storage and for peers: half of the limit, up to this.
+/// Cap on the file descriptors reserved for the storage and for peers, which is otherwise half of the limit.
 const RESERVED_MAX: usize = 4_096;
-/// A port takes this many clients however low the limit is.
+/// Minimum number of client connections per port, however low the limit of open files is.
 const CONNECTIONS_MIN: usize = 8;
 /// The soft limit is not raised beyond this. The hard limit may be infinite, which no kernel grants.
 const RAISED_MAX: libc::rlim_t = 1 << 20;
@@ -34,8 +34,7 @@ pub fn raise_limit() {
     }
 }
 
-/// The connections that each of so many ports may have: `wanted`, or fewer if the limit of open
-/// files has no room for them.
+/// The connection limit for each of `ports` ports: `wanted`, or fewer if the limit of open files is too low.
 pub(crate) fn connections_max(wanted: usize, ports: usize) -> usize {
     let Ok(limit) = limit() else { return wanted };
     let files = usize::try_from(limit.rlim_cur).unwrap_or(usize::MAX);

@@ -19,9 +19,9 @@ use crate::members::Change;
 use crate::replica::{self, Input};
 use crate::table::{Answer, Operation, Stored};
 
-/// Time for a request. Its command may still be decided afterwards.
+/// Timeout of a request. Its command may still be decided afterwards.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// Pause between two looks at the leader.
+/// Interval at which the leader is polled.
 const PAUSE: Duration = Duration::from_millis(20);
 
 #[derive(Clone)]

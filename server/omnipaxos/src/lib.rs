@@ -39,7 +39,7 @@ mod table;
 
 pub use node::{NodeArgs, NodeError, exit, run};
 
-/// A number that no other process draws.
+/// A random number that is unique across processes.
 fn random() -> u64 {
     use std::hash::{BuildHasher, RandomState};
     RandomState::new().hash_one(std::process::id())

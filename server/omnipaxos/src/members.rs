@@ -43,7 +43,7 @@ pub(crate) struct Members {
     /// All nodes that may become members.
     pub(crate) nodes: Vec<u64>,
     pub(crate) current: Option<Configuration>,
-    /// The latest words of the other nodes.
+    /// The latest greeting from each other node.
     pub(crate) heard: BTreeMap<u64, Hello>,
 }
 

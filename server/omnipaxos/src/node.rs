@@ -14,7 +14,7 @@ use crate::peers::{self, Peers};
 use crate::replica::{Replica, ReplicaOptions};
 use crate::storage::Disk;
 
-/// Inputs that may wait for the replica.
+/// Capacity of the replica's input queue.
 const INPUTS: usize = 8_192;
 /// Exit code after an error.
 const FAILURE: i32 = 1;
@@ -54,7 +54,7 @@ pub enum LogMode {
 /// A node cannot start, or cannot go on.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
-    /// The members make no cluster.
+    /// The given members do not form a valid cluster.
     #[error("--node and --peers: {0}")]
     Cluster(String),
     /// The address cannot be used.

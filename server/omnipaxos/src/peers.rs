@@ -20,15 +20,15 @@ use tokio::time::{sleep, timeout};
 
 use crate::replica::{Envelope, Input};
 
-/// Messages that may wait for a connection; more are dropped.
+/// Maximum number of messages queued for a connection; more are dropped.
 const QUEUE: usize = 4_096;
 /// Largest message. A snapshot has all keys.
 const BYTES_MAX: usize = 1 << 30;
 const CONNECT_LIMIT: Duration = Duration::from_millis(500);
 /// Pause between two attempts to connect.
 const PAUSE: Duration = Duration::from_millis(100);
-/// A connection ends if the other node acknowledges nothing, or sends nothing, for so long. Nodes
-/// that reach each other exchange heartbeats twice a second.
+/// A connection is closed if the other node acknowledges or sends nothing for this long. Connected nodes exchange
+/// heartbeats twice a second.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
 
 /// The outgoing connections of a node.
@@ -37,7 +37,7 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
-    /// Connects to the other nodes, again and again.
+    /// Connects to the other nodes, and reconnects whenever a connection ends.
     pub(crate) fn connect(
         node: u64,
         addresses: &BTreeMap<u64, SocketAddr>,
@@ -52,13 +52,13 @@ impl Peers {
         Peers { queues: queues.collect() }
     }
 
-    /// Messages are taken from these queues by a test.
+    /// Peers without a network, whose messages a test takes from these queues.
     #[cfg(test)]
     pub(crate) fn simulated(queues: BTreeMap<u64, mpsc::Sender<Vec<u8>>>) -> Peers {
         Peers { queues }
     }
 
-    /// Sends a message, or drops it if too many wait. What matters is sent again.
+    /// Sends a message, or drops it if the queue is full. The protocol resends the messages that matter.
     pub(crate) fn send(&self, receiver: u64, message: &Envelope) {
         if let (Some(queue), Some(bytes)) = (self.queues.get(&receiver), framed(message)) {
             let _ = queue.try_send(bytes);

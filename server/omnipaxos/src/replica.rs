@@ -20,13 +20,13 @@ use crate::table::{Answer, Command, Operation, RequestId, Stored, Table};
 
 /// The time between two steps of the clock of OmniPaxos.
 const TICK: Duration = Duration::from_millis(20);
-/// A node looks for a leader so often: half a second.
+/// Election timeout in ticks: half a second.
 const ELECTION_TICKS: u64 = 25;
 /// Messages without an answer are sent again after a second.
 const RESEND_TICKS: u64 = 50;
 /// The time between two greetings of the other nodes.
 const GREETING: Duration = Duration::from_secs(1);
-/// Inputs that are handled between two syncs.
+/// Maximum number of inputs handled between two syncs.
 const INPUTS_MAX: usize = 512;
 
 /// Everything that a replica reacts to.
@@ -200,7 +200,7 @@ impl Replica {
         others.for_each(|&node| self.peers.send(node, &Envelope::Hello(self.members.hello())));
     }
 
-    /// Does all that follows from the inputs: their writes reach the disk, and then messages leave.
+    /// Processes the effects of the inputs: first syncs their writes, and then sends the messages.
     fn settle(&mut self) -> Result<(), NodeError> {
         self.disk.sync()?;
         self.send();
@@ -275,7 +275,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Appends a command. Without one, the client is told at once: its channel closes.
+    /// Appends a command. If that is not possible, the client's channel is closed at once.
     fn propose(&mut self, operation: Operation, client: oneshot::Sender<Answer>) {
         let number = self.next_request;
         self.next_request += 1;
@@ -354,7 +354,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Takes a snapshot if the log has at least so many decided entries.
+    /// Takes a snapshot if the log has at least `entries` decided entries.
     fn compact(&mut self, entries: usize) {
         let position = self.position;
         if let Some(paxos) = &mut self.paxos

@@ -16,10 +16,10 @@ use crate::members::Configuration;
 use crate::node::{EXIT_STORAGE, LogMode, exit};
 use crate::table::{Command, Table};
 
-/// Drawn when the data was created.
+/// Key of the data's random identity, which is drawn when the data is created.
 const IDENTITY: &[u8] = b"identity";
 const CONFIGURATION: &[u8] = b"configuration";
-/// The table with which the log of the configuration begins.
+/// Key of the table with which the configuration's log begins.
 const START: &[u8] = b"start";
 const PROMISE: &[u8] = b"promise";
 const ACCEPTED_ROUND: &[u8] = b"accepted-round";
@@ -132,7 +132,7 @@ impl LogStorage {
         Ok(LogStorage { disk, compacted, decided, end })
     }
 
-    /// The number of entries since the start of the configuration. A stop sign is none.
+    /// The number of entries since the start of the configuration, not counting a stop sign.
     pub(crate) fn end(&self) -> usize {
         self.end
     }

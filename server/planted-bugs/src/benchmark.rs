@@ -10,10 +10,10 @@
 
 use crate::Bug;
 
-/// The argument of `--bug` with which the bugs only say where they would act.
+/// The value of `--bug` with which no bug acts, but each logs where it would.
 pub const OBSERVE: &str = "observe";
 
-/// The start of that line. The name of the bug follows; a process writes it once for each bug.
+/// Prefix of the log line that says that a bug would act. The bug's name follows; a process writes it once per bug.
 pub const WOULD_ACT: &str = "planted bug would act: ";
 
 /// The length of a padded name.
@@ -25,14 +25,14 @@ pub fn padded(name: &str) -> String {
     format!("{name:.<PADDED_LENGTH$}")
 }
 
-/// The name without those dots.
+/// The name without its padding dots.
 pub fn unpadded(name: &str) -> &str {
     name.trim_end_matches('.')
 }
 
 /// A bug of the benchmark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Benchmarked {
+pub struct BenchmarkBug {
     /// The name on the command line.
     pub name: &'static str,
     /// One sentence for `list bugs`.
@@ -41,87 +41,87 @@ pub struct Benchmarked {
     pub is_held_out: bool,
 }
 
-impl Benchmarked {
+impl BenchmarkBug {
     /// The bug of this name.
-    pub fn from_name(name: &str) -> Option<Benchmarked> {
+    pub fn from_name(name: &str) -> Option<BenchmarkBug> {
         BUGS.iter().copied().find(|bug| bug.name == name)
     }
 
-    const fn of(bug: Bug) -> Benchmarked {
-        Benchmarked::new(bug.name(), bug.about())
+    const fn of(bug: Bug) -> BenchmarkBug {
+        BenchmarkBug::new(bug.name(), bug.about())
     }
 
-    const fn new(name: &'static str, about: &'static str) -> Benchmarked {
-        Benchmarked { name, about, is_held_out: false }
+    const fn new(name: &'static str, about: &'static str) -> BenchmarkBug {
+        BenchmarkBug { name, about, is_held_out: false }
     }
 
-    const fn held_out(name: &'static str, about: &'static str) -> Benchmarked {
-        Benchmarked { name, about, is_held_out: true }
+    const fn held_out(name: &'static str, about: &'static str) -> BenchmarkBug {
+        BenchmarkBug { name, about, is_held_out: true }
     }
 }
 
 /// Makes a constant of each bug, and the table of all.
 macro_rules! benchmark {
     ($($constant:ident = $bug:expr;)*) => {
-        $(pub(crate) const $constant: Benchmarked = $bug;)*
+        $(pub(crate) const $constant: BenchmarkBug = $bug;)*
 
         /// The bugs of the benchmark. The first six are also variants of [`Bug`].
-        pub const BUGS: &[Benchmarked] = &[$($constant),*];
+        pub const BUGS: &[BenchmarkBug] = &[$($constant),*];
     };
 }
 
 benchmark! {
-    SNAPSHOT_UNREPORTED = Benchmarked::of(Bug::SnapshotUnreported);
-    TRANSFER_STICKS = Benchmarked::of(Bug::TransferSticks);
-    SHORT_LOG_REFUSED = Benchmarked::of(Bug::ShortLogRefused);
-    POSITION_APART = Benchmarked::of(Bug::PositionApart);
-    MAP_REWRITTEN = Benchmarked::of(Bug::MapRewritten);
-    QUEUED_ENTRIES_KEPT = Benchmarked::of(Bug::QueuedEntriesKept);
-    WATCH_SKIPS_SNAPSHOT = Benchmarked::new(
+    SNAPSHOT_UNREPORTED = BenchmarkBug::of(Bug::SnapshotUnreported);
+    TRANSFER_STICKS = BenchmarkBug::of(Bug::TransferSticks);
+    SHORT_LOG_REFUSED = BenchmarkBug::of(Bug::ShortLogRefused);
+    POSITION_APART = BenchmarkBug::of(Bug::PositionApart);
+    MAP_REWRITTEN = BenchmarkBug::of(Bug::MapRewritten);
+    QUEUED_ENTRIES_KEPT = BenchmarkBug::of(Bug::QueuedEntriesKept);
+    WATCH_SKIPS_SNAPSHOT = BenchmarkBug::new(
         "watch-skips-snapshot",
         "an open watch goes on without the changes that its node got in a snapshot",
     );
-    LEASE_KEYS_DETACHED = Benchmarked::held_out(
+    LEASE_KEYS_DETACHED = BenchmarkBug::held_out(
         "lease-keys-detached",
         "keys that came in a snapshot are not deleted when their lease ends",
     );
-    OLD_LEADER_REVOKES = Benchmarked::new(
+    OLD_LEADER_REVOKES = BenchmarkBug::new(
         "old-leader-revokes",
         "a former leader makes its successor revoke the leases that expired by its own clock",
     );
-    TXN_RETRIED_BLINDLY = Benchmarked::held_out(
+    TXN_RETRIED_BLINDLY = BenchmarkBug::held_out(
         "txn-retried-blindly",
         "a transaction whose conditions failed is performed without them when it is retried",
     );
-    RETRY_AFTER_ELECTION = Benchmarked::new(
+    RETRY_AFTER_ELECTION = BenchmarkBug::new(
         "retry-after-election",
         "a write that is retried in a later term is applied again",
     );
-    READ_BEFORE_COMMIT = Benchmarked::held_out(
+    READ_BEFORE_COMMIT = BenchmarkBug::held_out(
         "read-before-commit",
         "a new leader answers reads before it has committed an entry of its term",
     );
-    TORN_END_REFUSED = Benchmarked::new(
+    TORN_END_REFUSED = BenchmarkBug::new(
         "torn-end-refused",
         "a node does not start if the last write of its log is torn",
     );
-    LEFTOVER_SNAPSHOT = Benchmarked::held_out(
+    LEFTOVER_SNAPSHOT = BenchmarkBug::held_out(
         "leftover-snapshot",
         "a node does not start beside the folder of a snapshot that it did not finish",
     );
-    HANDOVER_NEVER_ENDS = Benchmarked::new(
+    HANDOVER_NEVER_ENDS = BenchmarkBug::new(
         "handover-never-ends",
         "a leader whose successor did not take over refuses writes for the rest of its term",
     );
-    OVERWRITTEN_ACKED = Benchmarked::held_out(
+    OVERWRITTEN_ACKED = BenchmarkBug::held_out(
         "overwritten-acked",
         "a write is acknowledged when another leader's entry is applied at its index",
     );
-    PEER_GIVEN_UP = Benchmarked::new(
+    PEER_GIVEN_UP = BenchmarkBug::new(
         "peer-given-up",
         "a leader gives up a follower that was silent for 15 seconds",
     );
-    JOINT_NOT_RESTORED = Benchmarked::held_out(
+    JOINT_NOT_RESTORED = BenchmarkBug::held_out(
         "joint-not-restored",
         "a node crashes when it replays a log that ends in a joint configuration",
     );
@@ -129,8 +129,8 @@ benchmark! {
 
 /// The arguments of `--bug` that are no variants of [`Bug`], each with its sentence for `list bugs`.
 /// Simulated nodes do not know them.
-pub fn further_arguments() -> impl Iterator<Item = Benchmarked> {
+pub fn further_arguments() -> impl Iterator<Item = BenchmarkBug> {
     let about = "no defect: the bugs that are modelled on published ones log where they would act";
     let further = BUGS.iter().copied().filter(|bug| Bug::from_name(bug.name).is_none());
-    further.chain([Benchmarked::new(OBSERVE, about)])
+    further.chain([BenchmarkBug::new(OBSERVE, about)])
 }

@@ -1,6 +1,6 @@
 //! The table of bugs.
 
-/// Makes the table below the enum, and what is known of each bug.
+/// Defines the table of bugs, with the name and description of each.
 macro_rules! bugs {
     ($($bug:ident, $name:literal, $about:literal;)*) => {
         /// A defect that can be planted in the store.

@@ -26,7 +26,7 @@ use crate::planted::Shared;
 const PREFIX: usize = 64;
 /// With `large-value-cut`, the size from which a value is cut.
 const LARGE: usize = 64 << 10;
-/// With `hot-write-lost`, the version after which nothing is written.
+/// With `hot-write-lost`, the version of a key from which its writes are dropped.
 const HOT: u64 = 499;
 /// With `version-stops`, the greatest version.
 const VERSION_MAX: u64 = 32;
@@ -206,7 +206,8 @@ impl Commands {
         Ok(())
     }
 
-    /// Hides some of the last writes, and at a neighbour the others.
+    /// Whether a write is visible on this node. Half of the recent writes are hidden here, and the other half on a
+    /// neighbour.
     fn shows(&self, held: &Versioned, applied: u64) -> bool {
         let is_ours = (held.revision + self.shared.node.0).is_multiple_of(2);
         held.revision + FRESH <= applied || is_ours
@@ -265,17 +266,17 @@ impl StateMachineLayer for Commands {
     }
 }
 
-/// Do the entries that are applied together have the bug?
+/// Whether the bug affects batches of entries that are applied together.
 fn is_in_batches(bug: Bug) -> bool {
     matches!(bug, Bug::RevisionOfBatch | Bug::WatchGap)
 }
 
-/// Do the answers to queries have the bug?
+/// Whether the bug affects the answers to queries.
 fn is_in_answers(bug: Bug) -> bool {
     matches!(bug, Bug::ScanCut | Bug::FreshKeysHidden | Bug::UncheckedIterator)
 }
 
-/// Do single commands have the bug?
+/// Whether the bug affects single commands.
 fn is_in_commands(bug: Bug) -> bool {
     matches!(
         bug,

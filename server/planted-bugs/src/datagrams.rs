@@ -42,7 +42,7 @@ use crate::requests::without_session;
 /// A larger value is cut into pieces of this size (bytes). It is a prime, so that no pattern in a value
 /// looks the same with its pieces in another order.
 const PIECE_BYTES: usize = 509;
-/// Larger values go as usual (bytes).
+/// Size in bytes above which a value is forwarded as usual, not as datagrams.
 const VALUE_BYTES_MAX: usize = 40 << 10;
 /// The size of the largest datagram (bytes).
 const BUFFER_BYTES: usize = 64 << 10;
@@ -51,13 +51,13 @@ const TIMEOUT: Duration = Duration::from_millis(700);
 /// Time after which `datagram-again` repeats a write, and `datagram-cut` performs one without the
 /// missing pieces.
 const SOON: Duration = Duration::from_millis(150);
-/// Incomplete writes, and performed writes, that are remembered.
+/// Maximum number of incomplete writes, and of performed writes, that are remembered.
 const REMEMBERED_MAX: usize = 4_096;
 
 /// A piece of a request, or a reply.
 #[derive(Clone, PartialEq, Message)]
 struct Datagram {
-    /// The write, at the node that was asked.
+    /// The write's id at the node that the client asked.
     #[prost(uint64, tag = "1")]
     id: u64,
     /// The number of the piece; the first one has the request.
@@ -69,10 +69,10 @@ struct Datagram {
     /// A piece of the value, except in the first one.
     #[prost(bytes = "bytes", tag = "4")]
     piece: Bytes,
-    /// In the first piece.
+    /// The request; only in the first piece.
     #[prost(message, optional, tag = "5")]
     request: Option<PipelinedRequest>,
-    /// In a reply.
+    /// The response; only in a reply.
     #[prost(message, optional, tag = "6")]
     reply: Option<PipelinedResponse>,
 }
@@ -89,7 +89,7 @@ pub(crate) struct Datagrams {
     state: Mutex<State>,
 }
 
-/// A write: the node that was asked, and the id there.
+/// Identifies a write: the node that the client asked, and the write's id there.
 type Name = (SocketAddr, u64);
 
 #[derive(Default)]

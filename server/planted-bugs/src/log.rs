@@ -14,9 +14,9 @@ use crate::Bug;
 use crate::planted::Shared;
 use crate::rare;
 
-/// With `volatile-log`, the time that a batch stays in memory at least.
+/// With `volatile-log`, the minimum time that a batch stays in memory only.
 const VOLATILE: Duration = Duration::from_secs(1);
-/// Errors that `errors-passed-over` ignores.
+/// Maximum number of errors that `errors-passed-over` ignores.
 const ERRORS_MAX: u32 = 20;
 
 /// A log store with a bug.
@@ -161,7 +161,7 @@ fn in_order_of_text(mut log: RecoveredLog) -> RecoveredLog {
     log
 }
 
-/// The log with a repair that has nothing to fetch.
+/// The log with its repair target reset, so that the repair has nothing to fetch.
 fn trusted(mut log: RecoveredLog) -> RecoveredLog {
     if let Some(repair) = Repair::of(&log.hard_state) {
         Repair { target: LogPosition::default(), ..repair }.mark(&mut log.hard_state);
@@ -169,7 +169,7 @@ fn trusted(mut log: RecoveredLog) -> RecoveredLog {
     log
 }
 
-/// The log without the entries behind this one.
+/// The log without the entries after `last`.
 fn up_to(mut log: RecoveredLog, last: LogIndex) -> RecoveredLog {
     log.entries.retain(|entry| entry.index <= last.0);
     log.hard_state.commit = log.hard_state.commit.min(log.last_index().0);

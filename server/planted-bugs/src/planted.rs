@@ -1,4 +1,4 @@
-//! The layers of one node with a bug, and the facts that they share.
+//! The layers that plant a bug in one node, and the state that they share.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -13,7 +13,7 @@ use server::log_store::LogStore;
 use server::types::{GroupId, NodeId};
 use tonic::metadata::MetadataMap;
 
-use crate::benchmark::Benchmarked;
+use crate::benchmark::BenchmarkBug;
 use crate::commands::Commands;
 use crate::log::BuggyLog;
 use crate::old_state::KeptState;
@@ -23,7 +23,7 @@ use crate::{Bug, RARE_BUGS, replica, requests};
 
 /// A write of the log, with its sync, that takes longer than this is late.
 const LATE_WRITE: Duration = Duration::from_millis(200);
-/// An accepted connection counts for so long: less than the shortest election timeout of the preset
+/// How long an accepted connection counts as a sign of life: less than the shortest election timeout of the preset
 /// `standard`.
 const OPEN: Duration = Duration::from_millis(200);
 /// The length of a lease: four fifths of the shortest election timeout of the preset `standard`.
@@ -40,7 +40,7 @@ pub struct Planted {
     pub(crate) process: crate::process::Process,
 }
 
-/// The facts that the layers of a node tell each other.
+/// The state that the layers of a node share.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) bug: Bug,
@@ -74,7 +74,8 @@ impl Planted {
         };
         Planted {
             shared: Arc::new(shared),
-            published: Benchmarked::from_name(bug.name()).map(|bug| Published::embedded(bug, tick)),
+            published: BenchmarkBug::from_name(bug.name())
+                .map(|bug| Published::embedded(bug, tick)),
             #[cfg(feature = "store")]
             process: crate::process::Process::default(),
         }
@@ -140,7 +141,7 @@ impl Layers for Planted {
 }
 
 impl Shared {
-    /// The log store begins to write at this time, or is done.
+    /// Records when the current log write began; `None` once it is done.
     pub(crate) fn log_is_written(&self, since: Option<Instant>) {
         *lock(&self.log_written_since) = since;
     }
@@ -150,7 +151,7 @@ impl Shared {
         lock(&self.log_written_since).is_some_and(|since| since.elapsed() > LATE_WRITE)
     }
 
-    /// A snapshot was taken, or there was no room for it.
+    /// Records whether there was disk space for the last snapshot.
     pub(crate) fn snapshot_had_room(&self, had_room: bool) {
         self.no_room.store(!had_room, Ordering::Relaxed);
     }
@@ -165,7 +166,7 @@ impl Shared {
         self.removed.store(removed, Ordering::Relaxed);
     }
 
-    /// The node was told to end.
+    /// Records that the node was told to shut down.
     #[cfg(feature = "store")]
     pub(crate) fn ends(&self) {
         self.ending.store(true, Ordering::Relaxed);
@@ -176,7 +177,7 @@ impl Shared {
         self.ending.load(Ordering::Relaxed)
     }
 
-    /// The start before this one was cut short.
+    /// Records that the previous start was interrupted.
     #[cfg(feature = "store")]
     pub(crate) fn set_interrupted(&self) {
         self.interrupted.store(true, Ordering::Relaxed);

@@ -1,5 +1,5 @@
-//! Real nodes with a bug, and the bugs that need what surrounds a node: its data directory, its peers
-//! and the signals of its process.
+//! Real nodes with a bug, and the bugs that need a node's environment: its data directory, its peers and the signals of
+//! its process.
 
 use std::error::Error;
 use std::fs;
@@ -16,7 +16,7 @@ use server::log_store::LogStore;
 use server::state_machine::{Changes, RocksdbStateStores, StateStore, StateStores};
 use server::{ServerConfig, Storage};
 
-use crate::benchmark::{self, Benchmarked, OBSERVE};
+use crate::benchmark::{self, BenchmarkBug, OBSERVE};
 use crate::datagrams::Datagrams;
 use crate::planted::Shared;
 use crate::{BUGS, Bug, Planted, published};
@@ -25,12 +25,12 @@ use crate::{BUGS, Bug, Planted, published};
 const ENDING: Duration = Duration::from_millis(150);
 /// With `interrupted-start`, a start that lasted longer was not cut short.
 const START: Duration = Duration::from_secs(1);
-/// With `knock-reads`, the time between two connections to a peer, ...
+/// With `knock-reads`, the interval between two probing connections to a peer.
 const KNOCK_INTERVAL: Duration = Duration::from_millis(50);
-/// ... and the time that a peer may take to accept one.
+/// With `knock-reads`, the time that a peer may take to accept a probing connection.
 const KNOCK_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// The surroundings of a real node. A simulated node has none.
+/// The environment of a node that runs as a process. A node of the in-process test has none.
 #[derive(Debug, Default)]
 pub(crate) struct Process {
     config: Option<ServerConfig>,
@@ -41,7 +41,7 @@ pub(crate) struct Process {
 /// before the process has other threads.
 pub fn run(mut args: ServeArgs) -> i32 {
     let Some(name) = args.bug.take() else { return cli::run(args) };
-    let benchmarked = Benchmarked::from_name(benchmark::unpadded(&name));
+    let benchmarked = BenchmarkBug::from_name(benchmark::unpadded(&name));
     if benchmarked.is_some() || benchmark::unpadded(&name) == OBSERVE {
         return published::run(args, benchmarked);
     }
@@ -119,7 +119,7 @@ pub(crate) fn data(config: &ServerConfig) -> Option<&Path> {
     }
 }
 
-/// Lets the store see SIGTERM a little later, as another signal that ends it.
+/// Delays SIGTERM: the store gets another terminating signal a little later.
 fn end_late(shared: Arc<Shared>) {
     let mut signals = SigSet::empty();
     signals.add(Signal::SIGTERM);
@@ -136,7 +136,7 @@ fn end_late(shared: Arc<Shared>) {
     });
 }
 
-/// Connects to all peers again and again.
+/// Probes all peers by connecting to them repeatedly.
 fn knock(shared: &Arc<Shared>, config: &ServerConfig) {
     for (peer, address) in config.peers.iter().filter(|(peer, _)| **peer != config.node) {
         let Ok(address) = address.parse::<SocketAddr>() else { continue };

@@ -9,7 +9,7 @@ use server::types::Role;
 
 use crate::Bug;
 
-/// A candidate that asked so often since the last message of a leader insists.
+/// Number of vote requests since the last message of a leader after which a candidate counts as insistent.
 const INSISTS: u32 = 4;
 
 /// A replica that votes or counts wrongly, or does not notice that it lost entries.
@@ -25,8 +25,7 @@ impl RaftState {
         RaftState { bug, asked: BTreeMap::new() }
     }
 
-    /// Tampers with a message, or with the replica that gets it. Returns false if the message is
-    /// done with.
+    /// Tampers with a message, or with the replica that gets it. Returns false if the message is consumed.
     fn receive(&mut self, replica: &mut Replica, message: &mut Message) -> bool {
         let kind = message.get_msg_type();
         let asks = matches!(kind, MessageType::MsgRequestVote | MessageType::MsgRequestPreVote);

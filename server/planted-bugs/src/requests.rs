@@ -31,8 +31,8 @@ pub(crate) fn without_session(mut request: Request) -> Request {
     request
 }
 
-/// A request that counts as not sent if it was lost with the connection, so that the store sends it
-/// again; and as a new one, because it has no session.
+/// Makes a request that was lost with the connection count as not sent, so that the store resends it. It has no
+/// session, so it counts as a new request.
 pub(crate) fn again_if_lost(forwarded: Forwarded) -> Forwarded {
     Forwarded {
         request: without_session(forwarded.request),

@@ -5,11 +5,11 @@
 
 use super::signal::{FACTS, Facts, SIGNALS, Signal};
 
-/// A signal with two facts, or with one if both are the same.
+/// A coverage feature: a signal with two facts that held at it, or with one if both are the same.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Feature(u32);
 
-/// The features of a run.
+/// The coverage features that a run has reached.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Behaviour {
     /// For each signal and fact, the facts that were seen with both.

@@ -33,7 +33,7 @@ counters! {
     Blackouts => "crashes: whole cluster lost power",
     /// A node started again.
     Restarts => "restarts",
-    /// It had other settings than before.
+    /// A node restarted with other settings than before.
     SettingsChanged => "restarts with other settings",
     /// A node started with a state older than its log.
     StaleStates => "restarts from an older state",
@@ -87,7 +87,7 @@ counters! {
     Compactions => "log compactions",
     /// A snapshot was on its way to a follower.
     SnapshotsSent => "snapshots sent",
-    /// It was lost, or its sender was told that it was lost.
+    /// A snapshot was lost, or its sender was told that it was lost.
     SnapshotsLost => "snapshots lost",
     /// A node switched to a leader's snapshot.
     Installs => "snapshots installed",
@@ -115,7 +115,7 @@ counters! {
     Wipes => "wiped nodes",
     /// A voter lost its disk.
     DisksLost => "voters that lost their disk",
-    /// It was removed, and added anew.
+    /// A voter that lost its disk was removed, and added anew.
     NodesReplaced => "voters replaced",
     /// A node created a replica of a group at run time.
     GroupsHosted => "replicas of added groups",

@@ -24,12 +24,12 @@ use super::report::Violation;
 use super::setup::DAMAGE;
 use super::world::World;
 
-/// Interval at which the end of the last repair is awaited (microseconds).
+/// Interval at which the end of the last repair is polled for (microseconds).
 const INTERVAL: u64 = 200_000;
-/// Share of the strikes with the good copies away, and of those that take the state.
+/// Probabilities that damage strikes while the nodes with good copies are down, and that it destroys the state.
 const COPIES_AWAY: f64 = 0.7;
 const STATE_LOST: f64 = 0.15;
-/// Share of the strikes at several nodes, if the setup has them.
+/// Probability that damage hits several nodes, if the setup allows that.
 const SEVERAL: f64 = 0.75;
 
 /// A step of the damage to a node.

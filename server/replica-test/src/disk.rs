@@ -20,7 +20,7 @@ use super::log_digest::{EntryDigest, LogDigest};
 /// With [`SyncMode::Volatile`], batches reach the disk this much later (microseconds).
 const VOLATILE_LAG: u64 = 1_000_000;
 
-/// Bytes of entries that are read at once.
+/// Maximum size of the entries that are read at once, in bytes.
 const PAGE_BYTES: u64 = 20_000;
 
 /// The way in which the store writes its log.
@@ -204,7 +204,7 @@ impl Disk {
         self.files.record_of(group, index)
     }
 
-    /// Flips a bit of that record.
+    /// Flips a bit of a record in the closed files.
     pub(super) fn flip(
         &mut self,
         group: GroupId,
@@ -241,7 +241,7 @@ impl Disk {
         Ok(store)
     }
 
-    /// Goes on with the log that the store makes of its files, after a change.
+    /// Continues with the log that the store recovers from its files, after they were changed.
     fn salvage(
         &mut self,
         group: GroupId,

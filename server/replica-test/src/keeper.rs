@@ -1,5 +1,5 @@
-//! Background work of nodes on shards: they introduce themselves to each other, follow the shard
-//! map, and create replicas of new groups, with the store's own code.
+//! The background work of nodes for sharding: they introduce themselves to each other, follow the shard map, and create
+//! replicas of new groups, with the store's own code.
 
 use server::command::{MapQuestion, ShardAnswer, ShardQuestion};
 use server::driver::Ask;

@@ -8,7 +8,7 @@ use rand_chacha::ChaCha8Rng;
 use super::coverage::{Counter, Coverage};
 use super::options::FaultIntensity;
 
-/// Quality of the network. It is drawn once for a run, and reduced by storms.
+/// Quality of the network. It is drawn once for a run, and reduced while the network is unreliable.
 #[derive(Debug, Clone, Copy)]
 struct Quality {
     loss: f64,
@@ -35,7 +35,7 @@ pub(super) struct Network {
     rng: ChaCha8Rng,
     quality: Quality,
     storms: u32,
-    /// `cut[from * nodes + to]`
+    /// Whether each directed link is cut, indexed by `from * nodes + to`.
     cut: Vec<bool>,
     /// Whether the current cut also drops messages in flight.
     cut_loses_flights: bool,

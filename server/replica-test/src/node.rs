@@ -117,7 +117,7 @@ pub(super) struct Node {
     pub(super) id: NodeId,
     pub(super) is_up: bool,
     pub(super) hosted: BTreeMap<GroupId, HostedReplica>,
-    /// The shards as its process knows them.
+    /// The shard map as the node's process knows it.
     pub(super) view: ShardMapCache,
     /// The operations of the API in its process.
     pub(super) operations: Arc<Operations>,
@@ -135,7 +135,7 @@ pub(super) struct Node {
     pub(super) boot: u64,
     /// End of its pause (virtual microseconds).
     pub(super) paused_until: u64,
-    /// Additional delay with which it then reads the socket of each node.
+    /// The extra delay with which the node reads each peer's socket after a pause.
     pub(super) backlog_jitter: Vec<u64>,
     /// End of the time in which its disk is slow.
     pub(super) disk_slow_until: u64,

@@ -20,7 +20,7 @@ use super::setup::settings;
 use super::signal::ReplicaEvent;
 use super::world::World;
 
-/// Most missed ticks that are delivered late, together with the next one.
+/// Maximum number of missed ticks that are delivered late, together with the next one.
 const LATE_TICKS_MAX: u64 = 2;
 
 impl World {

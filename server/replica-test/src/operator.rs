@@ -28,7 +28,7 @@ pub(super) struct Operator {
     pub(super) rng: ChaCha8Rng,
 }
 
-/// Most entries in flight to a follower that counts as caught up.
+/// Maximum number of entries in flight to a follower that counts as caught up.
 const LAG_MAX: u64 = 15;
 
 /// A task of the operator.

@@ -11,7 +11,7 @@ use super::signal::{Condition, ReplicaEvent, Signal, listed};
 
 /// Version of the file.
 pub(super) const FORMAT: u32 = 1;
-/// Most rules of each kind.
+/// Maximum number of rules of each kind.
 pub(super) const RULES_MAX: usize = 32;
 
 /// All inputs of a run, except for a planted bug. Times are virtual.
@@ -50,12 +50,12 @@ pub(super) struct Rule {
     pub(super) within_ms: u16,
     /// Mean length of the fault.
     pub(super) for_ms: u16,
-    /// Mean time after the action in which the rule is not triggered again.
+    /// Mean cooldown after the action, during which the rule is not triggered again.
     pub(super) rest_ms: u16,
 }
 
 listed! {
-    /// The effect of a rule. The first ones have a duration.
+    /// The effect of a rule. The first variants have a duration.
     Action {
         Isolate,
         /// Messages to the node get slower and slower, and then it is isolated.
@@ -94,7 +94,7 @@ impl Action {
         (self as usize) < Self::TimeOut as usize
     }
 
-    /// Its effect on a node, in words. Crashes and changes of members are told when they happen.
+    /// Its effect on a node, in words. Crashes and changes of members are reported when they happen instead.
     pub(super) fn effect(self) -> Option<&'static str> {
         Some(match self {
             Action::Isolate => "is isolated",

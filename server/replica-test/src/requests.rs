@@ -23,7 +23,7 @@ use super::node::ReplicaId;
 use super::report::Violation;
 use super::world::World;
 
-/// Receiver of an answer.
+/// Identifies who receives an answer.
 #[derive(Debug, Clone)]
 pub(super) enum Ticket {
     Client(Box<ClientTicket>),

@@ -13,7 +13,7 @@ use super::options::SimulationOptions;
 use super::report::{Violation, verdict};
 use super::world::run;
 
-/// Most violations that are kept and printed.
+/// Maximum number of violations that are kept and printed.
 const FINDINGS_MAX: usize = 10;
 
 /// Summary of a range of seeds.

@@ -11,7 +11,7 @@ use super::world::World;
 /// An event is recent in the period in which it happened and in the next one (microseconds).
 const PERIOD: u64 = 150_000;
 
-/// The facts about a replica. They outlast its process.
+/// Tracks the facts about one replica, across restarts of its process.
 #[derive(Debug, Default)]
 pub(super) struct Sensor {
     conditions: Facts,

@@ -6,7 +6,7 @@ use super::options::FaultIntensity;
 use super::streams::stream;
 use systems::setup::{Setup, SetupSpec, parameters};
 
-/// No limit.
+/// A parameter value that stands for no limit.
 const NONE: u64 = 1_000_000_000;
 
 parameters! {

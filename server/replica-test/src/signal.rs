@@ -1,5 +1,5 @@
-//! The events and conditions of a replica. Rules react to them, and the search counts their
-//! combinations as the behaviour of a run.
+//! The events and conditions of a replica. Rules react to them, and the search counts their combinations as the
+//! coverage of a run.
 
 use raft::eraftpb::{Message, MessageType};
 use serde::{Deserialize, Serialize};
@@ -21,7 +21,7 @@ macro_rules! listed {
 pub(super) use listed;
 
 listed! {
-    /// An input or an effect of a replica. The first ones are messages that arrive.
+    /// An input or an effect of a replica. The first variants are incoming messages.
     ReplicaEvent {
         PreVoteRequest,
         PreVoteGrant,
@@ -60,7 +60,7 @@ listed! {
 }
 
 listed! {
-    /// A fact about a replica. The last ones are about the message that it gets.
+    /// A fact about a replica. The last variants are about the message that it receives.
     Condition {
         Leader,
         PreCandidate,

@@ -25,13 +25,13 @@ use super::nemesis::FaultId;
 use super::node::{HostedReplica, ReplicaId};
 use super::world::World;
 
-/// Draws of bad records after which a strike is given up, because none left a copy of each entry.
+/// Maximum number of draws of records to damage. The fault is skipped if no draw leaves a copy of each entry.
 const DRAWS_MAX: usize = 8;
-/// Share of the strikes at records, and of the others that hit the states of all members.
+/// Probability that the damage hits log records, and otherwise that it hits the states of all members.
 const RECORDS: f64 = 0.5;
 const ALL_STATES: f64 = 0.25;
 
-/// A log whose entries behind its state are all of the newest term.
+/// A log whose entries after its applied state are all of the newest term.
 #[derive(Debug)]
 struct CurrentLog {
     at: ReplicaId,
@@ -62,7 +62,7 @@ impl World {
         }
     }
 
-    /// Ends passing damage, and restarts the nodes that wait for that.
+    /// Ends temporary damage, and restarts the nodes that wait for that.
     pub(super) fn mend(&mut self, victims: &[ReplicaId]) {
         for at in victims {
             let Some(hosted) = self.hosted_mut(*at) else { continue };
@@ -150,7 +150,7 @@ impl World {
         logs
     }
 
-    /// Most records have an entry that the state lacks. Some logs stay intact.
+    /// Draws a log record to damage, usually one with an entry that the state lacks. `None` leaves the log intact.
     fn draw_record(&mut self, log: &CurrentLog) -> Option<EntryRecord> {
         let starts = [Some(log.applied), Some(log.applied), Some(log.base), None];
         let start = (*starts.choose(&mut self.damage_rng)?).filter(|start| *start < log.last)?;

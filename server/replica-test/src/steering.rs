@@ -21,7 +21,7 @@ use super::signal::{Facts, ReplicaEvent, Signal};
 use super::streams::stream;
 use super::world::World;
 
-/// Least time between two actions of a rule (microseconds).
+/// Minimum time between two actions of a rule (microseconds).
 const REST_MIN: u64 = 5_000;
 
 /// The state of a plan in a run.

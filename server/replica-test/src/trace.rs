@@ -6,7 +6,7 @@ use std::hash::Hasher;
 
 use super::options::TraceMode;
 
-/// Most events that are kept for the explanation of a violation.
+/// Maximum number of events that are kept for the explanation of a violation.
 const LAST_EVENTS_MAX: usize = 12;
 
 /// FNV-1a for bytes, and a multiply-rotate step for words. Gives the same hash in every process and

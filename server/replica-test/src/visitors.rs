@@ -12,7 +12,7 @@ use super::requests::{Ticket, key_of};
 use super::setup;
 use super::world::World;
 
-/// Their keys, which follow those of the registers.
+/// The keys that visitors write, which follow those of the registers.
 const KEYS: std::ops::Range<u64> = 1_000..1_040;
 
 impl World {

@@ -38,7 +38,7 @@ use super::trace::Trace;
 use super::watcher::Watcher;
 use systems::setup::Setup;
 
-/// Most events of one run; a run with more is in a loop.
+/// Maximum number of events in one run; a run with more is stuck in a loop.
 const EVENTS_MAX: u64 = 5_000_000;
 
 /// Longest pause of a client between two operations, without a plan (microseconds).

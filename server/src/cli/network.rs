@@ -12,9 +12,9 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
 const THREAD_NAME: &str = "network";
-/// Most threads for the network. The replica, the log and the state machine have their own.
+/// Maximum number of network threads. The replica, the log and the state machine have their own.
 const THREADS_MAX: usize = 4;
-/// Cores for each of them; where cores are few, threads would only wake each other.
+/// Number of cores per network thread; with few cores, more threads would only wake each other.
 const CORES_PER_THREAD: usize = 4;
 
 /// A runtime that runs its tasks while the thread that started it is busy or blocked.

@@ -20,7 +20,7 @@ use crate::space::SpaceLimits;
 use super::network::NetworkRuntime;
 use super::{EXIT_FAILURE, EXIT_OK, EXIT_USAGE, fail};
 
-/// After a signal, the process ends within two seconds; this much is for closing the stores.
+/// Time for closing the stores, out of the two seconds within which the process ends after a signal.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(1_800);
 
 /// Prints a settings file with every key, its default and what it means.

@@ -16,7 +16,7 @@ use super::objects::SUBJECTS;
 use super::small;
 use super::tally::Tally;
 
-/// Most operations of a history.
+/// Maximum number of operations in a history.
 const OPERATIONS_MAX: usize = 40;
 /// Functions that some checker knows, and one that no checker knows.
 const FUNCTIONS: &[&str] = &[

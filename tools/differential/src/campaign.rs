@@ -74,8 +74,8 @@ impl Campaign {
         }
     }
 
-    /// Compares all histories up to a small size. Returns the counts with an adapter file; none if
-    /// the campaign has no such set.
+    /// Compares all histories up to a small size. Returns the counts and a description of that set; `None` if the
+    /// campaign has no such set.
     pub fn exhaustive(&self) -> Option<(Tally, String)> {
         let mut tally = Tally::default();
         let size = match self.0 {
@@ -100,8 +100,7 @@ impl Campaign {
         }
     }
 
-    /// Visits all histories up to a small size. Returns an adapter file; none if the campaign has no
-    /// such set.
+    /// Visits all histories up to a small size. Returns a description of that set; `None` if the campaign has none.
     pub fn each_small(&self, visit: &mut dyn FnMut(&[Operation])) -> Option<String> {
         match self.0 {
             What::Object(_, Asked::Weaker) => None,

@@ -23,7 +23,7 @@ pub(super) struct Subject {
     pub(super) menu: fn(i64) -> Vec<Question>,
     /// Numbers of values and operations of the exhaustive histories, which take about a minute.
     pub(super) exhaustive: &'static [(i64, usize)],
-    /// The same for sequential consistency; empty if it is not compared.
+    /// Like `exhaustive`, for sequential consistency; empty if that is not compared.
     pub(super) sequential: &'static [(i64, usize)],
 }
 
@@ -73,7 +73,7 @@ const fn peeks(name: &'static str, model: &'static str, menu: fn(i64) -> Vec<Que
     Subject { name, ..subject(model, menu, &[(2, 4)], &[]) }
 }
 
-/// The question about the histories of a subject.
+/// The property that is checked for the histories of a subject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Asked {
     Linearizable,
@@ -109,13 +109,13 @@ impl Subject {
         Object::new(self.model, initial.as_ref()).expect("the verifier knows all subjects")
     }
 
-    /// Compares all small histories. Returns an adapter file of them.
+    /// Compares all small histories. Returns a description of them.
     pub(super) fn all(&self, asked: Asked, tally: &mut Tally) -> String {
         let start = self.start();
         self.each_small(asked, &mut |operations| self.compare(asked, &start, operations, tally))
     }
 
-    /// Visits all small histories. Returns an adapter file of them.
+    /// Visits all small histories. Returns a description of them.
     pub(super) fn each_small(&self, asked: Asked, visit: &mut dyn FnMut(&[Operation])) -> String {
         let sessions = asked == Asked::Sequential;
         let sizes = if sessions { self.sequential } else { self.exhaustive };

@@ -9,7 +9,7 @@ use super::menu::Question;
 
 /// Nanoseconds between two events.
 const TICK: u64 = 1_000_000;
-/// Most operations of a random history.
+/// Maximum number of operations in a random history.
 const OPERATIONS_MAX: usize = 8;
 
 fn invoke(question: &Question, process: u64, index: u64) -> Operation {
@@ -135,7 +135,7 @@ pub(super) fn random(start: &Object, menu: &[Question], rng: &mut ChaCha8Rng) ->
     random_up_to(OPERATIONS_MAX, start, menu, rng)
 }
 
-/// The same with at most `most` operations, and about as many wrong results.
+/// Like `random`, with at most `most` operations, and about as many wrong results.
 pub(super) fn random_up_to(
     most: usize,
     start: &Object,

@@ -1,5 +1,5 @@
-//! Compares the judge of streams with the checker of whole histories, for every model that can be
-//! watched. Small capacities make the judge forget, and put the borders of windows everywhere.
+//! Compares the online checker with the checker of whole histories, for every model that can be checked online. Small
+//! capacities make the online checker forget, and put the borders of its windows everywhere.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,9 +19,9 @@ use synthetic::{BANK_TOTAL, SyntheticOptions, generate, script, synthetic, to_ev
 use super::objects::SUBJECTS;
 use super::{menu, small};
 
-/// The name of a model of the user.
+/// The name of the user-defined model.
 const OWN: &str = "own";
-/// Most operations of a history.
+/// Maximum number of operations in a history.
 const OPERATIONS_MAX: usize = 40;
 
 /// A register as a user would specify it.
@@ -46,11 +46,11 @@ struct Counts {
     invalid: u64,
     /// Histories that the checker decides, and that are longer than the capacity.
     long: u64,
-    /// Those of them that the judge of streams leaves undecided.
+    /// Number of `long` histories that the online checker leaves undecided.
     undecided: u64,
 }
 
-/// The models that can be watched, each with its properties.
+/// The models that can be checked online, each with its properties.
 fn watchable() -> Vec<(&'static str, Vec<&'static CheckerInfo>)> {
     let mut models: BTreeMap<&str, Vec<&CheckerInfo>> = BTreeMap::from([(OWN, Vec::new())]);
     for info in CHECKERS {

@@ -4,7 +4,7 @@ use checker::evidence::{Evidence, Outcome, verify};
 use checker::{Check, CheckOptions, Verdict};
 use history::Operation;
 
-/// Most disagreements that are described.
+/// Maximum number of disagreements that are described.
 const TOLD_MAX: usize = 5;
 
 /// Counts of compared histories.
@@ -12,7 +12,7 @@ const TOLD_MAX: usize = 5;
 pub struct Tally {
     /// Histories that were compared.
     pub cases: u64,
-    /// Number of them that have the property by its definition.
+    /// Number of compared histories that have the property by its definition.
     pub holds: u64,
     /// Cases without a decision: unknown, or no anomaly found by a checker that does not claim to
     /// find all.
@@ -23,7 +23,7 @@ pub struct Tally {
     pub unproved: u64,
     /// Cases in which a checker or the verifier is wrong.
     pub disagreements: u64,
-    /// Adapter files of the first disagreements.
+    /// Descriptions of the first disagreements.
     pub told: Vec<String>,
 }
 

@@ -85,7 +85,7 @@ impl Isolation {
         self.model == "list-append"
     }
 
-    /// Compares all small histories. Returns an adapter file of them.
+    /// Compares all small histories. Returns a description of them.
     pub(super) fn all(&self, tally: &mut Tally) -> String {
         let menu = menu::transactions(if self.is_lists() { "append" } else { "w" });
         let sessions = matches!(

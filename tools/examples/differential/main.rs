@@ -11,8 +11,6 @@
 //! TESTING.md explains the table. The exit code is 1 if any verdict was wrong.
 
 #![expect(clippy::print_stdout, reason = "this is a command-line tool")]
-#![expect(clippy::disallowed_types, reason = "this is a command-line tool, which measures time")]
-#![expect(clippy::disallowed_methods, reason = "this is a command-line tool, which measures time")]
 
 use std::error::Error;
 use std::process::ExitCode;

@@ -19,7 +19,7 @@ pub(super) type Named = (&'static str, Tester);
 pub(super) const TESTERS: [Named; 2] =
     [("linearizable", is_linearizable), ("sequential", is_sequential)];
 
-/// Compares all small histories of a campaign. Also returns an adapter file of their size.
+/// Compares all small histories of a campaign. Also returns a description of their size.
 pub(super) fn compare_small(
     campaign: &Campaign,
     property: &str,
@@ -69,8 +69,8 @@ fn plain(mut operations: Vec<Operation>) -> Vec<Operation> {
     operations
 }
 
-/// Each operation runs in a thread of its own, because stateright's threads cannot continue after a
-/// crash.
+/// Checks linearizability with stateright. Each operation gets its own thread, because stateright's threads cannot
+/// continue after a crash.
 fn is_linearizable(operations: &[Operation]) -> bool {
     let mut tester = LinearizabilityTester::new(Register::default());
     let all: Vec<usize> = (0..operations.len()).collect();

@@ -87,7 +87,7 @@ pub(super) fn grid(args: &CheckerBenchArgs, seed: u64) -> (Vec<Case>, Vec<String
     (cases, missing)
 }
 
-/// All combinations.
+/// The cases for all combinations of the parameters.
 fn all(base: &Case, sizes: &[usize]) -> Vec<Case> {
     let mut cases = Vec::new();
     for concurrency in CONCURRENCIES {

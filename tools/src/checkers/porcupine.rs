@@ -18,10 +18,10 @@ use super::command::{Killed, wait};
 use super::grid::Case;
 use super::options::CheckerBenchArgs;
 
-/// Models that it supports.
+/// The models that porcupine supports.
 const MODELS: [&str; 3] = ["register", "cas-register", "kv"];
 
-/// Its result for a history.
+/// Porcupine's result for a history.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Answer {

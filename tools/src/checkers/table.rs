@@ -17,7 +17,7 @@ pub(super) struct Row {
     pub(super) case: Case,
     /// The measurement.
     pub(super) measured: Option<Measured>,
-    /// The reason why there is none.
+    /// The reason why there is no measurement.
     pub(super) failure: Option<String>,
     /// The result of porcupine for the same history.
     pub(super) porcupine: Option<Answer>,

@@ -1,5 +1,5 @@
-//! The exam: searches released programs, and looks for their published bugs among the findings.
-//! `tools/exam/README.md` explains its files. The searches never see them.
+//! The exam: runs `hunt` on released programs, and looks for their published bugs among the findings.
+//! `tools/exam/README.md` explains its files, which the searches never see.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -31,7 +31,7 @@ struct Exam {
 struct Bug {
     id: String,
     system: String,
-    /// The name of the program that has it.
+    /// The name of the program that has the bug.
     affected: String,
     faults: BTreeSet<FaultClass>,
     #[serde(default)]
@@ -40,7 +40,7 @@ struct Bug {
     #[serde(default)]
     without: BTreeSet<String>,
     nodes: Option<u16>,
-    /// Whether no other defect has its failures.
+    /// Whether no other defect causes the same failures.
     #[serde(default)]
     unmistakable: bool,
     failures: Vec<Signature>,
@@ -55,11 +55,11 @@ struct Bug {
 /// A run that has shown a bug.
 struct Hit<'a> {
     bug: &'a Bug,
-    /// Searches of earlier releases have not recorded it.
+    /// The search's CPU time at this run; `None` if an earlier release did not record it.
     cpu_seconds: Option<f64>,
 }
 
-/// The result of one search.
+/// The graded result of one search.
 struct Marks<'a> {
     seed: u64,
     hits: Vec<Hit<'a>>,
@@ -113,7 +113,7 @@ impl Bug {
 }
 
 impl Exam {
-    /// The bugs that a failure shows. A consequence of another bug of its run shows nothing.
+    /// The bugs that a failure is evidence of. A consequence of another bug in the same run is evidence of none.
     fn shown(&self, failure: &Signature, run: &Evidence) -> Vec<&Bug> {
         let of_system = || self.bugs.iter().filter(|bug| bug.system == run.conditions.system);
         let mut occurred =
@@ -164,7 +164,7 @@ impl Exam {
     }
 }
 
-/// Makes a search for each program and seed, and prints the table.
+/// Runs a search for each program and seed, and prints the table.
 pub(super) fn take(folder: &Path, spec: &BenchmarkSpec) -> anyhow::Result<Tally> {
     let path = folder.join("bugs.toml");
     let read = || anyhow::Ok(toml::from_str(&std::fs::read_to_string(&path)?)?);
@@ -200,7 +200,7 @@ pub(super) fn take(folder: &Path, spec: &BenchmarkSpec) -> anyhow::Result<Tally>
     Ok(Tally::done())
 }
 
-/// Returns the folder of a program.
+/// Unpacks a program of the exam, and returns its folder.
 fn unpack(exam: &Path, program: &str) -> anyhow::Result<String> {
     let script = std::path::absolute(exam.join("unpack"))?;
     let ended = Command::new(&script).arg(program).stderr(Stdio::inherit()).output();

@@ -119,15 +119,14 @@ struct Searched {
 struct Measurement<'a> {
     search: &'a Searched,
     bug: &'static str,
-    /// The runs in which the bug would have acted, and the number of those that were repeated.
+    /// The runs in which the bug would have acted.
     candidates: Vec<&'a Observation>,
     repeated: usize,
     /// The CPU seconds of the search at the end of the first run that fails with the bug.
     found_after: Option<f64>,
 }
 
-/// Makes the searches and the repetitions, and prints the table. Must be called while the process
-/// has one thread.
+/// Runs the searches and the repetitions, and prints the table. Must be called while the process has one thread.
 pub(crate) fn benchmark(spec: &BenchmarkSpec) -> anyhow::Result<Tally> {
     check_bug(Some(OBSERVE))?;
     if spec.out.exists() && !spec.reuse {
@@ -194,7 +193,7 @@ impl<'a> Measurement<'a> {
 fn repeat(spec: &BenchmarkSpec, measurements: &mut [Measurement<'_>]) -> anyhow::Result<Tally> {
     struct Shared<'a, 'b> {
         measurements: &'a mut [Measurement<'b>],
-        /// The positions of those with a run, by the names of their jobs.
+        /// The positions of the measurements that have a run in progress, by job name.
         running: BTreeMap<String, usize>,
     }
     let runs = ChildRuns::prepare()?;

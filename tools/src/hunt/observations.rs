@@ -22,12 +22,12 @@ const FILE: &str = "observed-bugs.jsonl";
 pub(super) struct Observation {
     pub(super) trial: GeneratedCase,
     pub(super) seed: u64,
-    /// The CPU time of the search at its end.
+    /// The CPU time that the search had used when this run ended.
     pub(super) cpu_seconds: f64,
     pub(super) has_failed: bool,
     #[serde(default)]
     pub(super) techniques: BTreeSet<Technique>,
-    /// Empty unless the search has `--bug observe`.
+    /// The planted bugs that would have acted; empty unless the search has `--bug observe`.
     pub(super) bugs: BTreeSet<String>,
 }
 

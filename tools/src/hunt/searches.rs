@@ -1,4 +1,4 @@
-//! Makes the searches of a benchmark, each as a process with a budget of CPU time.
+//! Runs the searches of a benchmark, each as a process with a budget of CPU time.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -12,7 +12,7 @@ use platform::output;
 
 use super::BenchmarkSpec;
 
-/// The budget in real time is so many times that in CPU time, for a machine that is busy.
+/// The budget in real time as a multiple of that in CPU time, to allow for a busy machine.
 const REAL_TIME_FACTOR: u32 = 10;
 
 pub(super) struct Wanted {
@@ -22,7 +22,7 @@ pub(super) struct Wanted {
     pub(super) arguments: Vec<String>,
 }
 
-/// Makes the searches that have not finished yet, `jobs` at a time. Returns all searches in order.
+/// Runs the searches that have not finished yet, `jobs` at a time. Returns all searches in order.
 pub(super) fn make(
     wanted: &[Wanted],
     spec: &BenchmarkSpec,

@@ -28,7 +28,7 @@ struct Mistake {
     name: String,
     #[serde(default)]
     held_out: bool,
-    /// A mistake counts only if a scenario shows it.
+    /// The scenario that shows the mistake. A mistake counts only if it has one.
     scenario: Option<PathBuf>,
 }
 
@@ -97,7 +97,7 @@ fn mistakes(folder: &Path, spec: &BenchmarkSpec) -> Result<Vec<String>, BadUsage
     }
 }
 
-/// Returns the folder of the program.
+/// Builds the program, and returns its folder.
 fn build(source: &Path, out: &Path) -> anyhow::Result<PathBuf> {
     let folder = std::path::absolute(out.join("program"))?;
     std::fs::create_dir_all(&folder)?;

@@ -37,7 +37,7 @@ pub struct Simulation {
     pub clients: u64,
     /// Number of keys.
     pub keys: u64,
-    /// Most steps of a transaction.
+    /// Maximum number of steps in a transaction.
     pub steps: usize,
     /// Percentage of transactions with an unknown outcome.
     pub unknown: u32,

@@ -10,7 +10,7 @@ use crate::model::UnsuitableOperation;
 use crate::order::{has_times, needs_times};
 use crate::{Budget, Check, CheckOptions, Verdict};
 
-/// Length of a window in the check of the table.
+/// Length of a window in nanoseconds, when availability runs as a check.
 const WINDOW: u64 = 1_000_000_000;
 
 /// The outcomes of the operations that began in one window.
@@ -84,7 +84,7 @@ pub fn availability(operations: &[Operation], window: u64) -> Availability {
     Availability { window, windows, all, longest_outage: longest_outage(operations) }
 }
 
-/// Most windows; later operations count in the last one.
+/// Maximum number of windows; later operations count in the last one.
 const WINDOWS_MAX: usize = 1 << 20;
 
 fn longest_outage(operations: &[Operation]) -> Option<Outage> {

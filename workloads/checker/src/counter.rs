@@ -9,7 +9,7 @@ use history::plural::counted;
 use history::{Operation, Outcome, Value};
 
 use super::bounds::Bounds;
-use super::findings::{Basis, Findings, Spending, brief, measured};
+use super::findings::{Findings, Spending, VerdictBasis, brief, measured};
 use super::order::{Moment, by_key, moments};
 use crate::model::{Initial, UnsuitableOperation};
 use crate::{Budget, Check, CheckOptions};
@@ -79,7 +79,8 @@ pub(super) fn check(
     // Additions alone are valid, as the published verdicts of such histories say.
     let has_only_additions = actions.iter().all(|action| matches!(action, Action::Add(_)));
     let compared = if has_only_additions { actions.len() as u64 } else { reads };
-    let valid = Basis::new(compared, summary, "no read succeeded").without_unread_keys(operations);
+    let valid =
+        VerdictBasis::new(compared, summary, "no read succeeded").without_unread_keys(operations);
     Ok(judge.findings.check("counter-bounds", spent, valid, measurements))
 }
 

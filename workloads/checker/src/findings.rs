@@ -9,44 +9,48 @@ use history::{EventKind, Operation, Outcome, Value};
 use crate::order::by_key;
 use crate::{Anomaly, Budget, Check, CounterexampleOperation, Measurement, Verdict};
 
-/// Most anomalies of a kind that are shown; further ones are only counted.
+/// Maximum number of anomalies of a kind that are shown; further ones are only counted.
 pub(super) const SHOWN_MAX: usize = 8;
-/// Most characters of a value that are shown.
+/// Maximum number of characters of a value that are shown.
 const VALUE_CHARS: usize = 60;
 /// Number of steps between two checks of the budget.
 const STEPS_PER_QUESTION: u64 = 4096;
 
-/// What a valid verdict rests on, and what it leaves out.
-pub(super) struct Basis {
+/// The basis of a valid verdict: how many results were compared, and what was not checked.
+pub(super) struct VerdictBasis {
     compared: u64,
     claim: String,
     lack: &'static str,
     left_out: Vec<String>,
 }
 
-impl Basis {
+impl VerdictBasis {
     /// `claim` is the summary if `compared` results could have been wrong and were not. If there
     /// were none, `lack` is the reason for an unknown verdict.
-    pub(super) fn new(compared: u64, claim: String, lack: &'static str) -> Basis {
-        Basis { compared, claim, lack, left_out: Vec::new() }
+    pub(super) fn new(compared: u64, claim: String, lack: &'static str) -> VerdictBasis {
+        VerdictBasis { compared, claim, lack, left_out: Vec::new() }
     }
 
-    /// Names things that were not judged, such as 3 `key` `without a read`.
-    pub(super) fn without(mut self, count: u64, noun: &str, which: &str) -> Basis {
+    /// Notes things that were not checked, for example 3 of `noun` "key" with `which` "without a read".
+    pub(super) fn without(mut self, count: u64, noun: &str, which: &str) -> VerdictBasis {
         if count > 0 {
             self.left_out.push(format!("{} {which}", counted(count, noun)));
         }
         self
     }
 
-    /// Names the operations that have none of these functions.
-    pub(super) fn without_others(self, operations: &[Operation], functions: &[&str]) -> Basis {
+    /// Notes, as not checked, the operations that have none of these functions.
+    pub(super) fn without_others(
+        self,
+        operations: &[Operation],
+        functions: &[&str],
+    ) -> VerdictBasis {
         let others = operations.iter().filter(|other| !functions.contains(&other.f.as_str()));
         self.without(others.count() as u64, "operation", "of other functions")
     }
 
-    /// Names the keys on which no read succeeded.
-    pub(super) fn without_unread_keys(self, operations: &[Operation]) -> Basis {
+    /// Notes, as not checked, the keys on which no read succeeded.
+    pub(super) fn without_unread_keys(self, operations: &[Operation]) -> VerdictBasis {
         let is_read = |&position: &usize| {
             operations[position].f == "read" && operations[position].outcome == Outcome::Ok
         };
@@ -154,7 +158,7 @@ impl<'a> Findings<'a> {
         self,
         name: &str,
         spent: Option<String>,
-        valid: Basis,
+        valid: VerdictBasis,
         measurements: Vec<Measurement>,
     ) -> Check {
         #[cfg(test)]
@@ -179,7 +183,7 @@ impl<'a> Findings<'a> {
     }
 }
 
-/// A, B, ... Z, A1, B1, ...
+/// The label of the `number`th operation: A, B, ..., Z, A1, B1, ...
 pub(super) fn label(number: usize) -> String {
     let letter = char::from(b'A' + u8::try_from(number % 26).expect("less than 26"));
     match number / 26 {
@@ -261,7 +265,7 @@ pub(super) struct Spending<'a> {
 }
 
 impl<'a> Spending<'a> {
-    /// Asks `budget`.
+    /// Starts to count steps against `budget`.
     pub(super) fn new(budget: &'a dyn Budget) -> Self {
         Self { budget, steps: 0 }
     }

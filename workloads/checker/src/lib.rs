@@ -71,7 +71,7 @@ use serde::{Deserialize, Serialize};
 pub enum Verdict {
     /// The expected property holds, with a witness.
     Valid,
-    /// A budget was exhausted, or the run proves nothing.
+    /// The check is inconclusive: a budget was exhausted, or the run tested too little.
     Unknown,
     /// The expected property is violated, with a counterexample.
     Invalid,

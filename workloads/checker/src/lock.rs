@@ -20,7 +20,7 @@ use history::plural::counted;
 use history::{Operation, Outcome, Value};
 use rustc_hash::FxHashMap;
 
-use super::findings::{Basis, Findings, Spending, brief, measured};
+use super::findings::{Findings, Spending, VerdictBasis, brief, measured};
 use super::order::{Moment, by_key, has_times, moments, needs_times};
 use crate::model::UnsuitableOperation;
 use crate::{Budget, Check, CheckOptions};
@@ -112,11 +112,11 @@ fn judge(
     let valid = match question {
         Question::Exclusion => {
             let summary = format!("{} without a conflict", counted(acquisitions, "acquisition"));
-            Basis::new(compared, summary, "no lock was acquired more than once")
+            VerdictBasis::new(compared, summary, "no lock was acquired more than once")
         }
         Question::Fencing => {
             let summary = format!("{} without a conflict", counted(tokens, "acquisition"));
-            Basis::new(
+            VerdictBasis::new(
                 compared,
                 summary,
                 "no lock was granted with a fencing token twice, or used with one twice, so \

@@ -16,7 +16,7 @@ use history::plural::counted;
 use history::{Operation, Outcome, Value};
 use rustc_hash::FxHashMap;
 
-use super::findings::{Basis, Findings, Spending, brief, measured};
+use super::findings::{Findings, Spending, VerdictBasis, brief, measured};
 use crate::model::UnsuitableOperation;
 use crate::{Budget, Check, CheckOptions, Verdict};
 
@@ -91,7 +91,7 @@ pub(super) fn check(
     ];
     let forks = judge.findings.count("long-fork");
     let summary = format!("{} in one order", counted(reads.len() as u64, "read"));
-    let valid = Basis::new(reads.len() as u64 - judge.early, summary, "no read saw a write")
+    let valid = VerdictBasis::new(reads.len() as u64 - judge.early, summary, "no read saw a write")
         .without(
             judge.early + judge.late,
             "read",

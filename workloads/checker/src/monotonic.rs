@@ -9,7 +9,7 @@ use history::plural::counted;
 use history::{Operation, Outcome, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::findings::{Basis, Findings, Spending, brief, measured};
+use super::findings::{Findings, Spending, VerdictBasis, brief, measured};
 use super::order::{Moment, acknowledged, by_key, moments, precedes};
 use crate::model::UnsuitableOperation;
 use crate::{Budget, Check, CheckOptions};
@@ -91,11 +91,8 @@ fn judge(
     let single = actions.iter().filter(is_single).count() as u64;
     let summary = format!("{} in order", counted(rows + single, "value"));
     let compared = (rows + single).saturating_sub(1);
-    let valid = Basis::new(compared, summary, "fewer than two values were added or read").without(
-        unread,
-        "addition",
-        "that no later read of all rows could miss",
-    );
+    let valid = VerdictBasis::new(compared, summary, "fewer than two values were added or read")
+        .without(unread, "addition", "that no later read of all rows could miss");
     let name = match freshness {
         Freshness::RealTime => "monotonic",
         Freshness::Process => "monotonic-per-process",

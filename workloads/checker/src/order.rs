@@ -6,8 +6,8 @@ use rustc_hash::FxHashMap;
 use crate::model::UnsuitableOperation;
 use crate::{Check, Verdict};
 
-/// Refuses a history without any function that the checker judges, such as `get` for `read`: it would
-/// pass without a look at it.
+/// Refuses a history that has none of the checker's functions, such as one with `get` for `read`, because it would pass
+/// unchecked.
 pub(super) fn expect_some(
     operations: &[Operation],
     functions: &[&str],

@@ -10,7 +10,7 @@ use history::plural::counted;
 use history::{Operation, Outcome, Value};
 use rustc_hash::FxHashMap;
 
-use super::findings::{Basis, Findings, Spending, brief, measured};
+use super::findings::{Findings, Spending, VerdictBasis, brief, measured};
 use super::order::{acknowledged, by_key, expect_some};
 use crate::model::UnsuitableOperation;
 use crate::{Budget, Check, CheckOptions};
@@ -77,7 +77,7 @@ pub(super) fn check_sequential(
         measured("reads of all", counts[2]),
     ];
     let summary = format!("{} in order", counted(counts[1] + counts[2], "read"));
-    let valid = Basis::new(counts[1] + counts[2], summary, "no read found a write")
+    let valid = VerdictBasis::new(counts[1] + counts[2], summary, "no read found a write")
         .without(counts[0], "read", "that found nothing")
         .without_others(operations, &["read", "write"]);
     Ok(findings.check("sequential", spent, valid, measurements))
@@ -162,7 +162,7 @@ pub(super) fn check_comments(
         }
     }
     let summary = format!("{} in order", counted(compared, "read"));
-    let valid = Basis::new(compared, summary, "no read found a write")
+    let valid = VerdictBasis::new(compared, summary, "no read found a write")
         .without(reads - compared, "read", "that found no write")
         .without_unread_keys(operations);
     let mut check = findings.check("comments", spent, valid, vec![measured("reads", reads)]);

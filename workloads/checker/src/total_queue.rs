@@ -10,12 +10,12 @@ use history::plural::counted;
 use history::{Operation, Outcome, Value};
 use rustc_hash::FxHashMap;
 
-use super::findings::{Basis, Findings, Spending, brief, measured, some_of};
+use super::findings::{Findings, Spending, VerdictBasis, brief, measured, some_of};
 use super::order::{Moment, by_key, moments};
 use crate::model::UnsuitableOperation;
 use crate::{Budget, Check, CheckOptions};
 
-/// Most lost elements that are named.
+/// Maximum number of lost elements that are named.
 const NAMED_MAX: usize = 10;
 
 /// The history of one element so far.
@@ -108,7 +108,7 @@ fn judge(
     ];
     let lost = if tally.perhaps_taken == 0 { "none is lost" } else { "none is known to be lost" };
     let summary = format!("{} came out, {lost}", counted(tally.out, "element"));
-    let valid = Basis::new(tally.out, summary, "no element came out").without(
+    let valid = VerdictBasis::new(tally.out, summary, "no element came out").without(
         tally.perhaps_taken,
         "element",
         "that dequeues of unknown outcome may have taken",

@@ -7,7 +7,7 @@ use history::plural::counted;
 use history::{Operation, Outcome, Value};
 use rustc_hash::FxHashMap;
 
-use super::findings::{Basis, Findings, Spending, brief, measured};
+use super::findings::{Findings, Spending, VerdictBasis, brief, measured};
 use super::order::by_key;
 use crate::model::UnsuitableOperation;
 use crate::{Budget, Check, CheckOptions};
@@ -64,7 +64,7 @@ pub(super) fn check(
         measurements.push(measured("highest", high.clone()));
     }
     let summary = format!("{}, each given once", counted(acknowledged, "id"));
-    let valid = Basis::new(compared, summary, "fewer than two ids were given on each key");
+    let valid = VerdictBasis::new(compared, summary, "fewer than two ids were given on each key");
     Ok(findings.check("unique-ids", spent, valid, measurements))
 }
 

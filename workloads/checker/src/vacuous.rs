@@ -1,5 +1,4 @@
-//! Prevents verdicts about histories that show nothing: without any answer, nothing can contradict
-//! a property.
+//! Prevents vacuous passes: in a history without any answer, nothing can contradict a property.
 
 use std::collections::BTreeMap;
 
@@ -26,8 +25,7 @@ const OBSERVERS: &[(&str, &[&str])] = &[
     ("watch", &["watch"]),
 ];
 
-/// Functions that fail if the object is in another state. That is an answer, unless an error is
-/// named.
+/// Functions that fail if the object is in another state. Such a failure counts as an answer, unless it names an error.
 const CONDITIONAL: &[&str] =
     &["cas", "acquire", "release", "dequeue", "pop", "delete-min", "delete-max", "transfer"];
 
@@ -94,7 +92,7 @@ pub fn doubt_vacuous(check: &mut Check, operations: &[Operation]) -> Option<Stri
     None
 }
 
-/// What is missing if no session has the two operations whose order a guarantee is about.
+/// Describes what is missing if no session has the two operations whose order a guarantee is about.
 fn untested(guarantee: Guarantee, operations: &[Operation]) -> Option<String> {
     let (first, second) = match guarantee {
         Guarantee::ReadYourWrites => ("write", "read"),

@@ -15,7 +15,7 @@ pub(super) fn number(process: &Value) -> Option<u64> {
     }
 }
 
-/// Most names in a note.
+/// Maximum number of names in a note.
 const SHOWN_MAX: usize = 8;
 
 /// The clients of a history. Those with numbers keep them.

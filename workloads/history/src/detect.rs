@@ -13,9 +13,9 @@ const LINE_MAX: usize = 1 << 16;
 /// Longest text before the first event of a log, in bytes.
 const LOG_MAX: usize = 16 << 20;
 
-/// Most lines of an object that are looked at.
+/// Maximum number of lines of an object that are inspected.
 const OBJECT_LINES_MAX: usize = 64;
-/// Most lines above the header of a table.
+/// Maximum number of lines above the header of a table.
 const TITLE_LINES_MAX: u64 = 16;
 
 /// The way in which a text is read.
@@ -68,7 +68,7 @@ impl<'a> Beginning<'a> {
         (Layout::Table { delimiter, before }, self.again())
     }
 
-    /// The whole text again.
+    /// The whole text from its start, including the part that was already read.
     fn again(self) -> Source<'a> {
         // Nothing but carriage returns ends the lines of some old files.
         let line = self.text.trim_ascii_end();

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Value;
 
-/// What an operation does to its object.
+/// The effect of an operation on its object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Effect {
@@ -48,7 +48,7 @@ const FAMILIAR: &[(Effect, Dependence, &[&str])] = &[
     (Effect::Removal, Dependence::Session, &["release"]),
 ];
 
-/// The row of a familiar function.
+/// The effect and the dependence of a function with a well-known name.
 pub fn familiar(f: &str) -> Option<(Effect, Dependence)> {
     let row = FAMILIAR.iter().find(|(.., names)| names.contains(&f));
     row.map(|&(effect, dependence, _)| (effect, dependence))
@@ -62,7 +62,7 @@ pub struct Effects {
 }
 
 impl Effects {
-    /// No declarations.
+    /// No declarations, so only well-known function names have an effect.
     pub const FAMILIAR: &Effects = &Effects { declared: BTreeMap::new() };
 
     /// Declares the effect of a function. Returns its earlier declaration.

@@ -31,7 +31,7 @@ pub(super) struct Line {
     pub(super) node: Option<SmolStr>,
 }
 
-/// The process of a line.
+/// The process field of a line.
 pub(super) enum Who {
     /// A client with a number.
     Number(u64),
@@ -39,7 +39,7 @@ pub(super) enum Who {
     Name(SmolStr),
 }
 
-/// A line that is no event.
+/// The error for a line that is not an event.
 pub(super) enum Unfit {
     /// It is no JSON object.
     Json(serde_json::Error),

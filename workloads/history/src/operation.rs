@@ -137,8 +137,8 @@ enum Activity {
     Retired(u64),
 }
 
-/// A process of the history, and the number that its operations get.
-struct Seat {
+/// A process of the history, and the process number that its operations get.
+struct ProcessSlot {
     process: u64,
     activity: Activity,
 }
@@ -149,7 +149,7 @@ struct Seat {
 pub struct Pairing {
     reuse: ProcessReuse,
     operations: Vec<Operation>,
-    seats: FxHashMap<u64, Seat>,
+    seats: FxHashMap<u64, ProcessSlot>,
     /// Numbers that were assigned to renamed processes.
     given: FxHashSet<u64>,
     previous: Option<u64>,
@@ -244,7 +244,7 @@ impl Pairing {
                 });
             }
         };
-        self.seats.insert(client, Seat { process, activity: Activity::Open(next) });
+        self.seats.insert(client, ProcessSlot { process, activity: Activity::Open(next) });
         let argument = self.shared.ask(&event.value);
         self.operations.push(invoked(event, process, argument));
         Ok(next)

@@ -12,19 +12,19 @@ use super::Value;
 /// Number of keys whose last list is stored, in each table.
 const KEYS_MAX: usize = 1 << 16;
 
-/// The latest arguments and results, by key.
+/// Deduplicates lists in memory, by keeping the latest arguments and results of each key.
 #[derive(Debug, Clone, Default)]
 pub struct Shared {
     /// Steps of transactions that ask for a value, such as `["r", 3, null]`.
     questions: FxHashMap<Value, Value>,
-    /// The same steps, with the list that was read.
+    /// The read steps of transactions, with the list that was read.
     answers: FxHashMap<Value, Value>,
     /// Lists that are the result of an operation on a key.
     results: FxHashMap<Option<Value>, Value>,
 }
 
 impl Shared {
-    /// The same argument, with equal steps of earlier arguments.
+    /// Returns the argument, sharing the memory of equal steps of earlier arguments.
     pub fn ask(&mut self, invoked: &Value) -> Value {
         let Value::List(steps) = invoked else { return invoked.clone() };
         replace(steps, |_, step| match step.as_list() {
@@ -33,7 +33,7 @@ impl Shared {
         })
     }
 
-    /// The same result of an operation on `key`, with equal parts of `invoked` and of earlier
+    /// Returns the result of an operation on `key`, sharing the memory of equal parts of `invoked` and of earlier
     /// results.
     pub fn share(&mut self, key: &Option<Value>, invoked: &Value, result: &Value) -> Value {
         let Value::List(told) = result else { return result.clone() };

@@ -78,7 +78,7 @@ impl Times {
         self.note_time(read)
     }
 
-    /// The same for a time whose unit is known.
+    /// Like `read`, for a time whose unit is known.
     pub(super) fn read_in(&mut self, time: &Value, unit: u64) -> Option<u64> {
         match parts(time) {
             Some((whole, fraction)) => self.note_time(scaled(whole, fraction, unit)),

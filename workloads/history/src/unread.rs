@@ -72,7 +72,7 @@ pub(super) fn hint<'n>(
     }
 }
 
-/// The doubts about a history so far.
+/// Tracks unrecognised fields that may hold an event's key or time.
 #[derive(Debug, Default)]
 pub(super) struct Unread {
     /// The first value of a field that may be the key.

@@ -16,7 +16,7 @@ pub(super) const OPERATIONS_PER_KEY: usize = 300;
 /// Number of earlier keys that all workers of a group read in the final phase.
 const RECENT_KEYS: usize = 3;
 
-/// So many operations allow one key outside of the groups, because each such key costs a final read.
+/// Number of operations that earn one key outside of the groups, because each such key costs a final read.
 const OPERATIONS_PER_LONE_KEY: usize = 50;
 
 /// Assigns keys to workers.
@@ -25,7 +25,7 @@ pub(super) struct KeyGroups {
     concurrency: usize,
     groups: Vec<KeyGroup>,
     next_key: u64,
-    /// The number of operations that no lone key has used up yet.
+    /// The operations that count towards the next key outside of the groups.
     credit: usize,
 }
 

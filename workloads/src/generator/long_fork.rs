@@ -20,7 +20,7 @@ use super::{Generator, GeneratorOptions, Invocation};
 const GROUP_KEYS: u64 = 8;
 /// Percentage of writes.
 const WRITE_PERCENT: u32 = 50;
-/// The same for a worker whose last write was refused, because its node may accept writes later.
+/// Percentage of writes for a worker whose last write was refused; its node may accept writes later.
 const REFUSED_WRITE_PERCENT: u32 = 2;
 /// Number of keys by which a worker moves after a read that was not useful.
 const STEP_KEYS: u64 = 3;

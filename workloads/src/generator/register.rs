@@ -16,8 +16,8 @@ const READ_PERCENT: u32 = 45;
 const WRITE_PERCENT: u32 = 35;
 const DELETE_PERCENT: u32 = 8;
 
-/// While fewer than one in so many cas succeed, a cas expects the value of the last write that was drawn.
-/// On a slow system with many open writes, the latest known value is always out of date.
+/// While fewer than one in this many cas succeed, a cas expects the value of the last write that was drawn. On a slow
+/// system with many open writes, the latest known value is always out of date.
 const CAS_MISSES_MAX: u64 = 20;
 
 /// Random stream for the mix of operations.
@@ -31,7 +31,7 @@ const FEW_VALUES: u64 = 5;
 enum Kind {
     /// Reads, writes, and cas that expect the latest known value.
     Cas,
-    /// The same, and deletes.
+    /// Like `Cas`, with deletes.
     Deletes,
     /// Reads and writes.
     NoCas,

@@ -6,7 +6,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::{Generator, GeneratorOptions, Invocation};
 
-/// Most steps of a transaction.
+/// Maximum number of steps in a transaction.
 const STEPS_MAX: u32 = 4;
 /// Number of active keys for each requested key: few enough that transactions conflict.
 const ACTIVE_KEYS: usize = 3;

@@ -65,7 +65,7 @@ impl WatchGenerator {
         Invocation { f: "watch", key: None, value }
     }
 
-    /// Draws the revision from which a client watches that knows these.
+    /// Draws the revision from which a client watches, given the first and last revisions that it knows.
     fn start(&mut self, first: i64, last: i64) -> Option<i64> {
         let draw = self.rng.random_range(0..100);
         if draw < RESUME_PERCENT {

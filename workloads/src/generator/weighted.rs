@@ -61,7 +61,7 @@ impl WeightedOperation {
         WeightedOperation { f, weight, argument, is_final: false }
     }
 
-    /// The same operation, which each client also applies to its last keys at the end of a run.
+    /// Marks the operation as final too: each client also applies it to its last keys at the end of a run.
     pub fn also_final(self) -> WeightedOperation {
         WeightedOperation { is_final: true, ..self }
     }

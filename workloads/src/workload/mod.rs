@@ -159,7 +159,7 @@ pub struct Workload {
     pub about: &'static str,
     /// The interface that it uses.
     pub interface: Interface,
-    /// Functions of which at least one operation must succeed; otherwise the run proves nothing.
+    /// Functions of which at least one operation must succeed; otherwise the run is inconclusive.
     pub required: &'static [&'static str],
     /// Number of clients that must share a key, so that a violation can be observed.
     pub clients_per_key: usize,
@@ -179,7 +179,7 @@ impl Workload {
         if self.name == REVISIONS.name { crate::generator::revisions::OPTIONAL } else { &[] }
     }
 
-    /// Whether it is one of [`crate::registry::WORKLOADS`], and not that of a description or a program.
+    /// Whether it is one of [`crate::registry::WORKLOADS`], and not defined by an adapter file or a program.
     pub fn is_built_in(&self) -> bool {
         crate::registry::WORKLOADS.iter().any(|built_in| built_in.name == self.name)
     }

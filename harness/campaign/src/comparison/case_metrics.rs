@@ -1,11 +1,11 @@
-//! The metrics that a night keeps of a case, also after the files of its runs are gone.
+//! The metrics that a suite run stores for each case. They remain after the files of the runs are deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use report::latency::LatencyHistogram;
 use report::metrics::{Cost, Percentile, Period, Phase, Scope};
-use report::metrics::{DueOperation, FaultMetrics, Measurement, Operations, Outage};
+use report::metrics::{FaultMetrics, Measurement, Operations, Outage, ScheduledOperation};
 use report::recorded_run::{ReadRunError, RecordedRun};
 use serde::{Deserialize, Serialize};
 use systems::seed::stream;
@@ -13,21 +13,21 @@ use systems::seed::stream;
 use super::inputs::{self, Inputs};
 use super::series::{Kind, MILLION, NOT_SERVED, Series};
 
-/// The quiet operations of a run are divided into so many slices, and each slice gives one sample.
+/// The fault-free operations of a run are split into this many slices. Each slice gives one sample.
 const SLICES: usize = 12;
-/// Fewest operations beyond a percentile of a whole run.
+/// A percentile of a whole run is recorded only if at least this many operations lie above it.
 const TAIL_MIN: u64 = 3;
 
-/// The metrics of all runs of one case in one night.
+/// The metrics of all runs of one case in one suite run.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct CaseMetrics {
     pub(crate) inputs: Inputs,
     pub seeds: BTreeSet<u64>,
     /// A hash of the planned faults of each run.
     pub(crate) plans: BTreeSet<u64>,
-    /// By phase. Only earlier releases kept more than the whole run.
+    /// The latency histograms by phase. Only records of earlier releases have phases other than the whole run.
     pub histograms: BTreeMap<String, Distribution>,
-    /// By metric, such as `failover after kill of the leader`.
+    /// The samples of each metric, by its name, such as `failover after kill of the leader`.
     pub series: BTreeMap<String, Series>,
 }
 
@@ -137,7 +137,7 @@ impl CaseMetrics {
         }
     }
 
-    /// The medians of slices hide a stall that only a few slices have.
+    /// Adds the high latency percentiles of the whole run. The median over slices would hide a stall in a few slices.
     fn add_tails(&mut self, measurement: &Measurement<'_>) {
         let scope = Scope::new(Phase::Quiet, Operations::All);
         let quiet = Vec::from_iter(measurement.in_scope(&scope));
@@ -171,7 +171,7 @@ impl CaseMetrics {
         }
     }
 
-    fn add_fault(&mut self, fault: &FaultMetrics, operations: &[DueOperation<'_>]) {
+    fn add_fault(&mut self, fault: &FaultMetrics, operations: &[ScheduledOperation<'_>]) {
         let is_of_leader = fault.leader.is_some_and(|leader| fault.targets == [leader]);
         let name = format!("{}{}", fault.kind, if is_of_leader { " of the leader" } else { "" });
         self.add_outage(format!("failover after {name}"), Kind::Failover, fault.failover);
@@ -206,7 +206,7 @@ impl CaseMetrics {
         name: String,
         kind: Kind,
         percentile: Percentile,
-        slice: &[&DueOperation<'_>],
+        slice: &[&ScheduledOperation<'_>],
     ) {
         let mut served = Vec::from_iter(slice.iter().filter_map(|it| it.latency()));
         served.sort_unstable();
@@ -215,7 +215,7 @@ impl CaseMetrics {
         }
     }
 
-    fn add_availability(&mut self, name: String, slice: &[&DueOperation<'_>]) {
+    fn add_availability(&mut self, name: String, slice: &[&ScheduledOperation<'_>]) {
         let due: u64 = slice.iter().map(|it| it.count).sum();
         let served = slice.iter().filter(|it| it.outcome.is_served()).count() as u64;
         if let Some(share) = (served * MILLION).checked_div(due) {
@@ -246,7 +246,7 @@ mod tests {
 
     use super::*;
 
-    /// 1,200 reads of 2 ms, of which every twentieth is turned away.
+    /// A run with 1,200 reads of 2 ms, of which every twentieth is rejected.
     fn simulated_run(seed: u64) -> RecordedRun {
         let read = |number: u64| {
             let outcome = if number.is_multiple_of(20) { EventKind::Fail } else { EventKind::Ok };

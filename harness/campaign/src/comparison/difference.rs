@@ -14,7 +14,7 @@ const METHOD: &str = "Each value is the median of a metric's samples: one for ea
                       slice of fault-free time, or for each run. A difference is reported \
                       according to the rule for regressions in docs/reference/suites.md.";
 
-/// The caveat of a loss of availability that the runs neither prove nor rule out.
+/// The caveat shown for a drop in availability that the runs neither prove nor rule out.
 pub(super) const MAY_SERVE_LESS: &str =
     "more runs are needed to tell how much lower B's availability is";
 
@@ -27,14 +27,14 @@ pub struct Comparison {
     pub a: RunGroup,
     /// The group that is compared with the baseline.
     pub b: RunGroup,
-    /// Adapter files of the options that differ between the groups.
+    /// Descriptions of the options that differ between the groups.
     pub(crate) unlike: Vec<String>,
     /// The cases that were not compared, because only one side has metrics for them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub uncompared: Vec<String>,
-    /// Every metric.
+    /// One row for each metric.
     pub rows: Vec<Row>,
-    /// Adapter file of the statistical method.
+    /// A description of the statistical method.
     pub method: &'static str,
 }
 
@@ -65,12 +65,12 @@ impl Comparison {
         self.rows.iter().filter(|row| row.is_regression).count()
     }
 
-    /// Whether B served clearly less than A, in too few samples to call that a regression.
+    /// Whether B's availability was clearly lower than A's, but in too few samples to count as a regression.
     pub fn may_serve_less(&self) -> bool {
         self.rows.iter().any(|row| row.caveat == Some(MAY_SERVE_LESS))
     }
 
-    /// Whether real runs of B were worse, but did not take enough turns with those of A.
+    /// Whether real runs of B were worse, but too few of them were interleaved with runs of A to prove it.
     pub fn needs_turns(&self) -> bool {
         let is_slower =
             |row: &Row| row.difference == Difference::Worse && row.caveat == Some(MACHINE);
@@ -88,10 +88,10 @@ impl Comparison {
     }
 }
 
-/// One of the two groups.
+/// A summary of one of the two compared groups of runs.
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct RunGroup {
-    /// The given name.
+    /// The name that the caller gave the group.
     pub name: String,
     /// Names of the runs.
     pub runs: Vec<String>,
@@ -99,14 +99,14 @@ pub struct RunGroup {
     pub verdicts: BTreeMap<String, usize>,
     /// Number of operations.
     pub operations: u64,
-    /// Sentences about what limits the metrics of the runs.
+    /// Caveats about the metrics of the runs, one sentence each.
     pub notes: BTreeSet<String>,
 }
 
-/// One metric.
+/// The comparison of one metric between the groups A and B.
 #[derive(Debug, Clone, Serialize)]
 pub struct Row {
-    /// Name for people: `quiet latency p99`.
+    /// The display name of the metric, such as `quiet latency p99`.
     pub name: String,
     /// Unit of the numbers.
     pub unit: Unit,
@@ -116,14 +116,14 @@ pub struct Row {
     pub b: f64,
     /// B / A, or B - A for shares. None for a ratio with 0 or with "not served".
     pub change: Option<f64>,
-    /// The two medians for people.
+    /// The two medians, formatted for display.
     #[serde(skip)]
     pub(super) texts: [String; 2],
     /// Probability that chance alone causes such a change, from 0 to 1.
     pub chance: Option<f64>,
-    /// Interpretation of the change, given the number of metrics.
+    /// The conclusion about the change, which takes the number of compared metrics into account.
     pub difference: Difference,
-    /// Whether an outage of A was cut short.
+    /// Whether A's value is only a lower bound, because the measurement of an outage was cut short.
     pub(super) a_is_lower_bound: bool,
     pub(super) b_is_lower_bound: bool,
     /// The reason why the change may not mean what it seems to.
@@ -153,7 +153,7 @@ impl Row {
         }
     }
 
-    /// Draws no conclusion from the change if the conclusion would be that B is better.
+    /// Withdraws the conclusion if it says that B is better. `reason` says why.
     fn withhold_praise(&mut self, reason: &'static str) {
         if self.difference == Difference::Better {
             self.difference = Difference::NotMeasured;
@@ -161,7 +161,7 @@ impl Row {
         }
     }
 
-    /// Whether B served less by the size of a regression, be it by chance or not.
+    /// Whether B's availability dropped by enough for a regression, even if chance may be the cause.
     pub(super) fn has_served_less(&self) -> bool {
         self.unit == Unit::Served && self.a - self.b > SHARE_MIN
     }
@@ -192,7 +192,7 @@ impl Unit {
     }
 }
 
-/// A system that turns operations away has more time for the others.
+/// Withdraws "B is better" if B served fewer operations: a system that rejects some has more time for the rest.
 pub(super) fn withhold_praise_if_less_served(rows: &mut [Row]) {
     let is_proven = |row: &Row| row.unit == Unit::Served && row.difference == Difference::Worse;
     if rows.iter().any(|row| is_proven(row) || row.has_served_less()) {
@@ -215,7 +215,7 @@ pub enum Difference {
 }
 
 impl Difference {
-    /// Text for people.
+    /// The conclusion as text for display.
     pub fn words(self) -> &'static str {
         match self {
             Difference::Better => "B is better",
@@ -225,7 +225,7 @@ impl Difference {
         }
     }
 
-    /// A symbol for each, so that the meaning does not depend on colour.
+    /// A symbol for the conclusion, so that the meaning does not depend on colour.
     pub fn sign(self) -> &'static str {
         match self {
             Difference::Better => "▲",

@@ -25,7 +25,7 @@ pub struct Group {
     runs: Vec<MeasuredRun>,
 }
 
-/// A group that cannot be compared.
+/// The reason why a group of runs cannot be compared.
 #[derive(Debug, thiserror::Error)]
 pub enum GroupError {
     #[error(
@@ -107,7 +107,7 @@ impl Group {
         all
     }
 
-    /// Unlike [`Group::samples`], this includes simulated runs that repeat a seed.
+    /// The inputs of all runs. Unlike [`Group::samples`], this includes simulated runs that repeat a seed.
     fn inputs(&self) -> Inputs {
         let mut all = Inputs::default();
         self.runs.iter().for_each(|run| all.add(&run.samples.inputs.of_only_run()));
@@ -157,7 +157,7 @@ fn lost_availability(a: &Group, b: &Group) -> impl Iterator<Item = Row> {
     all.into_iter().filter_map(row).filter(Row::has_served_less)
 }
 
-/// Empty unless each run has a neighbour in time on the other side.
+/// Pairs up the runs of A and B. Empty unless they were interleaved in time, on the same processor model.
 fn turns(a: &Group, b: &Group) -> Turns {
     let pairs = Vec::from_iter(a.by_start().into_iter().zip(b.by_start()));
     let starts = Vec::from_iter(pairs.iter().map(|(a, b)| [&a.started, &b.started]));

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 /// Options that only tell one run from its repetitions, or say where the output goes.
 const IGNORED: [&str; 5] = ["seed", "runs", "out", "json", "quiet"];
-/// Most values of one input that are shown. A drawn setup has another value in every run.
+/// Maximum number of values shown for one input. A random configuration has a different value in every run.
 const VALUES_MAX: usize = 8;
 const NONE: &str = "none";
 
@@ -67,7 +67,7 @@ fn add_value(inputs: &mut BTreeMap<String, String>, name: &str, value: &Value) {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Inputs(BTreeMap<String, BTreeSet<String>>);
 
-/// An input with other values in B than in A.
+/// An input whose values differ between the groups A and B.
 pub(crate) struct InputChange {
     pub name: String,
     pub a: String,
@@ -91,7 +91,7 @@ impl Inputs {
         }
     }
 
-    /// Such as `250`, `250 and 500`, or `none`.
+    /// The values of the input `name` as text, such as `250`, `250 and 500`, or `none`.
     pub(crate) fn text(&self, name: &str) -> String {
         let Some(values) = self.0.get(name) else { return NONE.to_owned() };
         let shown = values.iter().take(VALUES_MAX).map(String::as_str);
@@ -111,7 +111,7 @@ impl Inputs {
         self.text("world") == "sealed"
     }
 
-    /// Whether the seed decides the setup or the load, so that no two runs are alike.
+    /// Whether the configuration or the load is chosen at random from the seed, so that no two runs are alike.
     pub(crate) fn are_drawn(&self) -> bool {
         is_drawn(&self.text("setup")) || self.text("vary-load") == "true"
     }

@@ -1,4 +1,4 @@
-//! Compares two nights case by case, by the rule that a night applies to its baseline. Pure.
+//! Compares two suite runs case by case, by the same rule as a suite run and its baseline. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,14 +8,14 @@ use super::rule::{CLEAR_SLOWDOWN, Conditions};
 use super::series::{Kind, SAMPLES_MIN, Series};
 use super::turns::{Pairs, Turns};
 
-/// One side of the comparison.
-pub struct NightMetrics {
+/// The metrics of one of the two compared suite runs.
+pub struct SuiteRunMetrics {
     pub runs: RunGroup,
-    /// By the name of the case.
+    /// The metrics of each case, by the name of the case.
     pub cases: BTreeMap<String, CaseMetrics>,
 }
 
-/// The number of a night's metrics that can be a regression; at least 1.
+/// The number of a suite run's metrics that can count as a regression; at least 1.
 pub(crate) fn decisive_metrics(cases: &BTreeMap<String, CaseMetrics>) -> usize {
     let of_case = |case: &CaseMetrics| {
         let measured = case.series.values().filter(|series| series.count() >= SAMPLES_MIN);
@@ -27,7 +27,7 @@ pub(crate) fn decisive_metrics(cases: &BTreeMap<String, CaseMetrics>) -> usize {
 }
 
 /// Compares B to A.
-pub fn compare_nights(a: NightMetrics, b: NightMetrics) -> Comparison {
+pub fn compare_nights(a: SuiteRunMetrics, b: SuiteRunMetrics) -> Comparison {
     let metrics = decisive_metrics(&b.cases);
     let mut rows = Vec::new();
     let mut changes: BTreeMap<String, Vec<&str>> = BTreeMap::new();
@@ -55,7 +55,7 @@ pub fn compare_nights(a: NightMetrics, b: NightMetrics) -> Comparison {
     Comparison::new(a.runs, b.runs, unlike, uncompared, rows)
 }
 
-/// A row for each metric. `turns` has the runs of both sides that took turns.
+/// A row for each metric of one case. `turns` has the interleaved runs of both sides.
 pub(super) fn rows_of_case(
     a: &CaseMetrics,
     b: &CaseMetrics,

@@ -3,11 +3,11 @@
 
 use std::f64::consts::TAU;
 
-/// Up to so many pairs of samples, the number of their orders fits into an `i128`.
+/// Maximum number of sample pairs for the exact test. Up to here, the number of orderings fits into an `i128`.
 const EXACT_PAIRS_MAX: usize = 3_600;
 
-/// The probability that so many pairs have the greater value in `now`, if both ascending lists come
-/// from one distribution. A pair of equal values counts half.
+/// The p-value: the probability that `now` has the greater value in this many pairs, if both ascending lists come from
+/// one distribution. A tie counts half.
 pub(super) fn chance(before: &[u64], now: &[u64]) -> f64 {
     let pairs = before.len() * now.len();
     let halves =
@@ -23,8 +23,8 @@ pub(super) fn chance(before: &[u64], now: &[u64]) -> f64 {
     if z > 0.0 { ((-z * z / 2.0).exp() / (z * TAU.sqrt())).min(1.0) } else { 1.0 }
 }
 
-/// For each number of greater pairs, the number of orders of the samples that have it. These are
-/// the coefficients of the product of `(1 - x^(many + i)) / (1 - x^i)` for `i` from 1 to `few`.
+/// The exact distribution of U: for each number of greater pairs, the number of sample orderings that give it. These
+/// are the coefficients of the product of `(1 - x^(many + i)) / (1 - x^i)` for `i` from 1 to `few`.
 fn orders(few: usize, many: usize) -> Vec<i128> {
     let mut counts = vec![0; few * many + 1];
     counts[0] = 1;

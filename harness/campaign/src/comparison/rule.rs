@@ -8,36 +8,37 @@ use runner::host::PROCESSOR;
 use super::case_metrics::CaseMetrics;
 use super::series::{Kind, MILLION, Series, median};
 
-/// A regression is worse by at least this factor.
+/// A metric must be worse by at least this factor to count as a regression.
 const FACTOR_MIN: f64 = 1.2;
-/// A regression of availability is at least this share of all operations.
+/// Availability must drop by at least this fraction of all operations to count as a regression.
 pub(super) const SHARE_MIN: f64 = 0.02;
-/// The time between two status requests, which is the precision of a recovery. A real failover gets
-/// the same allowance for a busy machine.
+/// The tolerance for recovery times: the interval between status requests, which limits their precision. A real
+/// failover gets the same tolerance, to allow for a busy machine.
 const OUTAGE_ALLOWANCE: u64 = 250_000_000;
-/// The share by which the seed alone can move a median of one run. All samples of a run have the same
-/// disks, and a restarted node of the store repeats its election timeouts, so no rank test sees this.
+/// The fraction by which the seed alone can shift the median of one run. No rank test sees this, because all samples of
+/// a run have the same disks, and a restarted node of the store repeats its election timeouts.
 const SEED_EFFECT: f64 = 0.7;
-/// The slowest typical sync and the longest stall that a simulation draws.
+/// The slowest typical fsync and the longest disk stall that a simulation can choose, in nanoseconds.
 const SIMULATED_SYNC: u64 = 2_000_000;
 const SIMULATED_STALL: u64 = 50_000_000;
-/// The factor by which other work on the machine can raise what a node uses.
+/// The factor by which other work on the machine can raise a node's resource usage.
 const MACHINE_EFFECT: f64 = 2.0;
-/// The same for the CPU time of a simulated node, much of which is switches to the tracer.
+/// Like `MACHINE_EFFECT`, for the CPU time of a simulated node, much of which is context switches to the tracer.
 const TRACED_EFFECT: f64 = 3.0;
-/// Heaps and files grow in steps.
+/// The tolerance for memory and data size, in bytes, because heaps and files grow in steps.
 const GROWTH_STEP: u64 = 4 << 20;
-/// Each spare client takes a connection and perhaps a thread. A seed or a busy machine can add so many.
+/// The tolerance for open files and threads. A seed or a busy machine can add this many extra clients, each with a
+/// connection and perhaps a thread.
 const CONNECTIONS: u64 = 64;
-/// The number of syncs that one operation is assumed to wait for at most, when runs have other seeds.
+/// The assumed maximum number of fsyncs that one operation waits for. Used when the runs have different seeds.
 const SYNCS_PER_OPERATION_MAX: u64 = 8;
-/// The probability that the rank tests of a whole night report a change that is chance.
+/// The accepted probability that the rank tests of a whole suite run report a false regression.
 const FALSE_ALARMS: f64 = 0.01;
 
-/// The cause that only runs in turns rule out.
+/// The caveat that the machine may have caused a change. Only interleaved A/B runs rule that out.
 pub(super) const MACHINE: &str = "the speed of a run in real time depends on the machine";
 
-/// The same cause, for a slowdown that is too large to ignore; see [`Series::is_clearly_worse_than`].
+/// The caveat for a slowdown that is unproven but too large to ignore; see [`Series::is_clearly_worse_than`].
 pub(super) const CLEAR_SLOWDOWN: &str =
     "the machine or the seed may have caused this clear slowdown";
 
@@ -50,11 +51,11 @@ pub(crate) struct Conditions {
     /// The number of runs on the smaller side. None if both sides had the same seeds.
     pub(crate) runs_with_other_seeds: Option<usize>,
     pub(crate) has_other_processor: bool,
-    /// Whether the seed decides the setup or the load.
+    /// Whether the configuration or the load is chosen at random from the seed.
     pub(crate) is_drawn: bool,
     /// Whether the clients send as fast as they can.
     pub(crate) is_full_load: bool,
-    /// Whether the two sides ran in turns on one machine.
+    /// Whether the runs of the two sides were interleaved on one machine.
     pub(crate) is_in_turns: bool,
     /// The number of metrics that are compared together.
     pub metrics: usize,
@@ -79,7 +80,7 @@ impl Conditions {
         !self.is_simulated || matches!(kind, Kind::Cpu | Kind::Memory)
     }
 
-    /// Something other than the system that no margin covers for this kind of metric.
+    /// A possible cause of a change in this kind of metric, other than the system, that no margin allows for.
     pub(crate) fn other_cause(self, kind: Kind) -> Option<&'static str> {
         let has_other_disks = self.runs_with_other_seeds == Some(1);
         let follows_pace =
@@ -111,7 +112,7 @@ impl Conditions {
         })
     }
 
-    /// The greatest value that is no regression from `usual`.
+    /// The greatest value that does not count as a regression from the baseline value `usual`.
     pub(super) fn tolerated(self, kind: Kind, usual: u64) -> u64 {
         // The effects of several seeds average out.
         let seed_weight =
@@ -157,8 +158,8 @@ impl Series {
                 || self.chance(baseline) * conditions.metrics as f64 <= FALSE_ALARMS)
     }
 
-    /// Whether a slowdown for which [`Conditions::other_cause`] names the machine or the seed is too large
-    /// to ignore. With `--fail-on-regression` it gives exit code 2, until runs in turns decide it.
+    /// Whether a slowdown for which [`Conditions::other_cause`] names the machine or the seed is too large to ignore.
+    /// With `--fail-on-regression` it gives exit code 2, until interleaved A/B runs decide it.
     pub(crate) fn is_clearly_worse_than(&self, baseline: &Series, conditions: Conditions) -> bool {
         let usual = median(&baseline.at_worst());
         let ignored = match self.kind {
@@ -185,7 +186,8 @@ impl Series {
             && self.median() as f64 > MACHINE_EFFECT * ignored as f64
     }
 
-    /// The evidence for samples that are too few for a rank test, such as three faults or one run.
+    /// Whether all samples are clearly worse than all of the baseline. Used if there are too few for a rank test, as
+    /// with three faults or one run.
     fn stands_apart_from(&self, baseline: &Series, conditions: Conditions) -> bool {
         let before = baseline.at_worst();
         let worst = before.last().copied().max(baseline.by_chance).unwrap_or_default();

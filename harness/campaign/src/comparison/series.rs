@@ -12,10 +12,10 @@ pub(crate) const NOT_SERVED: u64 = 1_000_000_000_000_000;
 /// The unit of [`Kind::Unserved`].
 pub(crate) const MILLION: u64 = 1_000_000;
 
-/// Fewest samples on each side for a rank test.
+/// Minimum number of samples on each side for a rank test.
 pub(crate) const SAMPLES_MIN: usize = 3;
 
-/// What the samples of a series measure. More is worse in all of them.
+/// The quantity that the samples of a series measure. For every kind, a higher sample is worse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
@@ -25,16 +25,16 @@ pub enum Kind {
     Recovery,
     /// Nanoseconds, or [`NOT_SERVED`].
     Latency,
-    /// The same for p90 and p99.
+    /// A p90 or p99 latency, in the unit of `Latency`.
     TailLatency,
-    /// The same during a fault.
+    /// The latency during a fault, in the unit of `Latency`.
     FaultLatency,
-    /// The operations that were not served, per million. People see the availability.
+    /// The operations that were not served, per million. Displayed as availability.
     Unserved,
-    /// A high percentile of a whole run, as `Latency`. This kind and the following kinds have one sample
-    /// for each run.
+    /// A high latency percentile of a whole run, in the unit of `Latency`. This kind and the following kinds have one
+    /// sample for each run.
     RunTail,
-    /// Nanoseconds between two served operations. People see the throughput.
+    /// Nanoseconds between two served operations. Displayed as throughput.
     Pace,
     /// Nanoseconds for each operation.
     Cpu,
@@ -68,7 +68,7 @@ impl Kind {
         self >= Kind::RunTail
     }
 
-    /// The sample for the value of a cost.
+    /// Converts the value of a cost metric to a sample.
     pub(super) fn sample(self, value: f64) -> u64 {
         let sample = match self {
             Kind::Pace => 1e9 / value,
@@ -78,7 +78,7 @@ impl Kind {
         (sample.round() as u64).min(NOT_SERVED)
     }
 
-    /// The number that people see for a sample.
+    /// Converts a sample to the number that is displayed.
     pub fn value(self, sample: u64) -> f64 {
         match self {
             Kind::Unserved => 1.0 - sample as f64 / MILLION as f64,
@@ -106,7 +106,7 @@ pub struct Series {
     /// Further samples that were cut short: the true time is at least this long.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) lower_bounds: Vec<u64>,
-    /// A value that chance could have given a sample too; see `CaseMetrics::add_tails`.
+    /// A worse value that a sample could have had by chance alone; see `CaseMetrics::add_tails`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) by_chance: Option<u64>,
 }
@@ -120,7 +120,7 @@ impl Series {
         self.samples.len() + self.lower_bounds.len()
     }
 
-    /// Whether it has enough samples for any conclusion.
+    /// Whether the series has enough samples for any conclusion.
     pub fn is_measured(&self) -> bool {
         self.count() >= if self.kind.is_of_whole_run() { 1 } else { SAMPLES_MIN }
     }
@@ -155,7 +155,7 @@ impl Series {
         self.median() < median(&self.at_worst())
     }
 
-    /// Such as `1.2 s`, `at least 6 s` or `99.5 %`.
+    /// The median as text, such as `1.2 s`, `at least 6 s` or `99.5 %`.
     pub(crate) fn median_text(&self) -> String {
         let bound = if self.is_lower_bound() { "at least " } else { "" };
         format!("{bound}{}", self.kind.text(self.median()))

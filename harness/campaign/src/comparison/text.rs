@@ -5,7 +5,7 @@ use workloads::plural::counted;
 use super::difference::{Comparison, Difference, Row, RunGroup, Unit};
 use super::turns::{PAIRS_MAX, PAIRS_MIN};
 
-/// The whole text, which ends with a newline.
+/// Renders the comparison as text that ends with a newline.
 pub fn render(comparison: &Comparison) -> String {
     let mut text = String::new();
     for (letter, side) in [("A", &comparison.a), ("B", &comparison.b)] {
@@ -71,7 +71,7 @@ fn cells(row: &Row) -> [String; 5] {
     [row.name.clone(), a, b, change_words(row), conclusion(row)]
 }
 
-/// Such as `▼ B is worse`.
+/// The conclusion of a row as text, such as `▼ B is worse`.
 pub(super) fn conclusion(row: &Row) -> String {
     let sign = row.difference.sign();
     match (row.difference, row.caveat) {

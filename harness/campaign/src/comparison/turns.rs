@@ -1,5 +1,5 @@
-//! Two programs that ran in turns on one machine. The two runs of a pair meet about the same load, so
-//! the pairs decide the metrics that depend on the machine. Pure.
+//! Compares two builds by interleaved A/B runs on one machine. The two runs of a pair see about the same background
+//! load, so the pairs decide the metrics that depend on the machine. Pure.
 
 use std::collections::BTreeMap;
 
@@ -9,33 +9,33 @@ use super::case_metrics::CaseMetrics;
 use super::rule::Conditions;
 use super::series::Series;
 
-/// Fewest pairs that prove a regression, fewest pairs that rule it out, and most pairs of a night.
+/// Minimum number of pairs to prove a regression. Below: the minimum to rule one out, and the maximum per suite run.
 pub(crate) const PAIRS_MIN: usize = 5;
 const CLEARING_MIN: usize = 3;
 pub(crate) const PAIRS_MAX: usize = 20;
-/// The z-scores that prove a regression and that rule it out: chances of 0.05 % and 2 %.
+/// The z-scores that prove a regression and that rule it out: p-values of 0.05 % and 2 %.
 const PROVING: f64 = 3.3;
 const CLEARING: f64 = 2.0;
-/// The z-score from which a slowdown stays undecided after the last pair: a chance of 0.5 %.
+/// The z-score from which a slowdown stays undecided after the last pair: a p-value of 0.5 %.
 const SUSPECTING: f64 = 2.6;
-/// A pair counts as at most so many margins, so that one stall of the machine decides nothing.
+/// A pair's change is clamped to this many times the tolerated margin, so that one machine stall decides nothing.
 const EXCESS_MAX: f64 = 5.0;
 
-/// By metric.
+/// The results of interleaved A/B runs, by the name of the metric.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Turns(pub(crate) BTreeMap<String, Pairs>);
 
-/// Each side has the median of each run.
+/// One metric over pairs of interleaved runs. Each series has one sample per run: the median of that run.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Pairs {
     pub(crate) baseline: Series,
     pub now: Series,
-    /// The loss of each pair, in margins; negative if it is better.
+    /// How much worse the new run of each pair was, as a multiple of the tolerated margin; negative if it was better.
     excesses: Vec<f64>,
 }
 
 impl Turns {
-    /// Adds one run of each program.
+    /// Adds a pair of runs: one of the baseline and one of the new build.
     pub(crate) fn add(&mut self, baseline: &CaseMetrics, now: &CaseMetrics) {
         // Another seed is one more cause of chance between the runs of a pair.
         let conditions = Conditions {
@@ -65,7 +65,7 @@ impl Turns {
         }
     }
 
-    /// Whether a metric has regressed; none if all runs together must decide. They know more about a
+    /// Whether a metric has regressed. `None` leaves the decision to the samples of all runs, which say more about a
     /// metric that does not depend on the machine.
     pub(crate) fn decide(&self, metric: &str, conditions: Conditions) -> Option<bool> {
         let pairs = self.0.get(metric)?;
@@ -100,7 +100,8 @@ impl Pairs {
         self.excesses.len() >= PAIRS_MAX && self.is_worse().is_none()
     }
 
-    /// None while it needs more pairs, or [stays undecided](Pairs::stays_undecided). A decision stays when other metrics need further pairs.
+    /// Whether the metric has regressed. `None` while more pairs are needed, or if it [stays
+    /// undecided](Pairs::stays_undecided). Further pairs for other metrics do not change a decision.
     pub(crate) fn is_worse(&self) -> Option<bool> {
         let pairs = self.excesses.len();
         (CLEARING_MIN..=pairs).find_map(|count| t_test(&self.excesses[..count], PROVING)).or_else(
@@ -132,7 +133,7 @@ mod tests {
     use super::*;
     use crate::comparison::series::Kind;
 
-    /// The machine becomes slower from pair to pair.
+    /// Decides on pairs with these changes, on a machine that becomes slower from pair to pair.
     fn is_worse(percents: &[u64]) -> Option<bool> {
         let run = |cpu| CaseMetrics {
             series: [("cpu".to_owned(), Series::new(Kind::Cpu, vec![cpu]))].into(),

@@ -49,11 +49,11 @@ use crate::grouping::Occurrence;
 use crate::outcome::{RunOutcome, RunPurpose};
 use crate::scheduling::{ControlGroup, Driver, FinishedRun, RequiredFaults, RunPlan, read_outcome};
 
-/// Start of the count. The nodes serve already, and no client has asked for anything.
+/// The time from which events are counted. The nodes are already serving, and no client has sent a request yet.
 const START: Duration = Duration::from_millis(1);
-/// Longest time until a crash is healed, and at most a quarter of the run.
+/// Maximum time until a crash is healed. That time is also limited to a quarter of the run.
 const LENGTH_MAX: Duration = Duration::from_secs(3);
-/// A number that no event reaches.
+/// An event count that no run reaches.
 const NEVER: u64 = u64::MAX;
 
 /// Options of `crash-points`.
@@ -117,7 +117,7 @@ struct Search {
     spec: RunSpec,
     fault: &'static str,
     length: Duration,
-    /// The time of the last moment. After it the nodes serve again, and show what they have lost.
+    /// The time of the last crash point. The rest of the run lets the nodes serve again, and show what they lost.
     end: Duration,
     folder: PathBuf,
 }
@@ -151,7 +151,7 @@ impl Search {
         })
     }
 
-    /// All moments of the run; none if the run is undecided without a crash.
+    /// All crash points of the run. `None` if the run is inconclusive even without a crash.
     fn moments(
         &self,
         runs: &ChildRuns,
@@ -181,9 +181,9 @@ impl Search {
         Ok(moments)
     }
 
-    /// Makes the run with a step that waits for this kind of event in vain, and returns the events
-    /// of its sort. A wait for writes to sockets changes the order of threads, so files and sockets
-    /// need a run each. None if it is undecided.
+    /// Records the file events or the socket events of the run, depending on `kind`, with a trigger that never fires.
+    /// They need separate runs, because waiting for socket writes changes the order of threads. `None` if the run is
+    /// inconclusive.
     fn events(
         &self,
         runs: &ChildRuns,
@@ -246,7 +246,7 @@ pub struct Crashed {
     pub summary: String,
 }
 
-/// Tries the moments of a run.
+/// Executes the run once for each crash point, with a crash at that point.
 pub fn crash_points(runs: &ChildRuns, args: &CrashPointsSpec) -> anyhow::Result<Crashed> {
     let began = Instant::now();
     let Rerun { info, mut spec, jobs, subject } = args.rerun.open(&args.run)?;

@@ -1,4 +1,4 @@
-//! The order in which moments are tried: an early end must have covered the whole run.
+//! Orders the crash points, so that a search which ends early has still sampled the whole run.
 
 use std::collections::BTreeMap;
 
@@ -7,43 +7,44 @@ use tracer::triggers::{Scope, Trigger};
 
 use super::CrashKind;
 
-/// A kind of moment.
-struct MomentKind {
-    /// The kind of its event.
+/// A kind of crash point, such as "before an fsync".
+struct CrashPointKind {
+    /// The kind of event at which the node crashes.
     kind: Kind,
-    /// Whether the crash follows the event.
+    /// Whether the crash comes after the event, and not before it.
     is_after: bool,
     /// Whether the crash tears writes.
     is_torn: bool,
 }
 
-impl MomentKind {
-    const fn before(kind: Kind) -> MomentKind {
-        MomentKind { kind, is_after: false, is_torn: false }
+impl CrashPointKind {
+    const fn before(kind: Kind) -> CrashPointKind {
+        CrashPointKind { kind, is_after: false, is_torn: false }
     }
 
-    const fn after(kind: Kind) -> MomentKind {
-        MomentKind { kind, is_after: true, is_torn: false }
+    const fn after(kind: Kind) -> CrashPointKind {
+        CrashPointKind { kind, is_after: true, is_torn: false }
     }
 }
 
-/// Data that was acknowledged too early is lost after an answer; most data can be torn before a sync.
-const KINDS: [MomentKind; 10] = [
-    MomentKind::after(Kind::Answer),
-    MomentKind::before(Kind::Sync),
-    MomentKind { is_torn: true, ..MomentKind::before(Kind::Sync) },
-    MomentKind::after(Kind::Sync),
-    MomentKind::before(Kind::Answer),
-    MomentKind::after(Kind::Rename),
-    MomentKind::after(Kind::Unlink),
-    MomentKind::after(Kind::Truncate),
-    MomentKind::after(Kind::Create),
-    MomentKind::after(Kind::Message),
+/// The kinds of crash point, by priority. Data that was acknowledged too early is lost after a reply, and most data can
+/// be torn before a sync.
+const KINDS: [CrashPointKind; 10] = [
+    CrashPointKind::after(Kind::Answer),
+    CrashPointKind::before(Kind::Sync),
+    CrashPointKind { is_torn: true, ..CrashPointKind::before(Kind::Sync) },
+    CrashPointKind::after(Kind::Sync),
+    CrashPointKind::before(Kind::Answer),
+    CrashPointKind::after(Kind::Rename),
+    CrashPointKind::after(Kind::Unlink),
+    CrashPointKind::after(Kind::Truncate),
+    CrashPointKind::after(Kind::Create),
+    CrashPointKind::after(Kind::Message),
 ];
 
-/// All moments around these events, the kinds in turn, each spread over the run.
+/// All crash points around these events. The kinds alternate, and the points of each kind are spread over the run.
 pub(super) fn all(events: &[Event], scope: Scope, crash: CrashKind) -> Vec<Trigger> {
-    let of_kind = |MomentKind { kind, is_after, is_torn }: MomentKind| {
+    let of_kind = |CrashPointKind { kind, is_after, is_torn }: CrashPointKind| {
         let mut counts: BTreeMap<u16, u64> = BTreeMap::new();
         let moment = |event: &Event| {
             let mut trigger = Trigger::after(kind);

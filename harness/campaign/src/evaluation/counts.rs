@@ -23,7 +23,7 @@ use crate::outcome::{Observations, RunOutcome, RunPurpose};
 
 /// Maximum length of a quoted reason, in characters.
 const REASON_MAX: usize = 300;
-/// Most cases whose waivers a hint names.
+/// Maximum number of cases whose waivers a hint names.
 const WAIVERS_SHOWN: usize = 3;
 
 /// What one run shows about the system, once accepted failures are suppressed. Each text is the reason

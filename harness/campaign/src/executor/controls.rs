@@ -17,11 +17,11 @@ use workloads::workload::Workload;
 use super::child_runs::ChildRuns;
 use super::pool::{ChildRun, Pool, Request};
 
-/// Most runs for one control. By chance, the operations of a run may leave the initial state.
+/// Maximum number of runs for one control. By chance, a run's operations may leave the data in its initial state.
 const ATTEMPTS_MAX: u64 = 3;
-/// Time after which a run is killed, beside the time for its recoveries and its services.
+/// Time after which a control run is killed, in addition to the time for its recoveries and its services.
 const TIMEOUT: Duration = Duration::from_secs(600);
-/// Most built-in workloads that get a control. Each control starts a cluster of its own.
+/// Maximum number of built-in workloads that get a control. Each control starts a cluster of its own.
 const WORKLOADS_MAX: usize = 4;
 /// Number of lines of stderr that are quoted for a control without a result.
 const STDERR_LINES: usize = 4;
@@ -105,8 +105,8 @@ pub fn of_workload(
     spec.keys(run.keys.min(3)).with_options_from(run, &SYSTEM_OPTIONS)
 }
 
-/// Makes the control `spec` with further seeds while it fails. `make` makes one run, and also returns
-/// whether to stop, for example because the run has a failure that another seed would only repeat.
+/// Retries the control `spec` with further seeds while it fails. `make` executes one run, and also returns whether to
+/// stop, for example because the run has a failure that another seed would only repeat.
 pub fn with_attempts(
     spec: &RunSpec,
     mut make: impl FnMut(RunSpec) -> anyhow::Result<(Observed, bool)>,
@@ -121,7 +121,7 @@ pub fn with_attempts(
     }
 }
 
-/// Makes the short run `spec` in the folder `out`. None if the user has stopped the command before.
+/// Executes the short run `spec` in the folder `out`. `None` if the user has already stopped the command.
 pub fn execute(runs: &ChildRuns, spec: &RunSpec, out: &Path) -> std::io::Result<Option<ChildRun>> {
     let of_services = ResolvedRun::resolve(spec.clone()).map(|run| run.time_of_services());
     let limit = TIMEOUT + spec.recovery_limit * 4 + of_services.unwrap_or_default();

@@ -1,5 +1,5 @@
-//! The runs that a single `run` of a user's system makes first: the rate probe and the negative controls.
-//! Each gives a check of the main run, so their failures reach its verdict and its exit code.
+//! The runs that precede a single `run` of a user's system: the rate probe and the negative controls. Each becomes a
+//! check of the main run, so their failures affect its verdict and its exit code.
 
 use platform::output;
 use report::checklist::{self, CONTROL, RATE_PROBE};
@@ -19,7 +19,7 @@ use super::{controls, rate_probe};
 /// the command ends as any run whose cluster does not start.
 const NOT_STARTED: &str = "failed the check `start`";
 
-/// Makes the runs, and gives `run` their checks and its rate. Returns false if the user stopped them. Must
+/// Executes the preceding runs, and gives `run` their checks and its rate. Returns false if the user stopped them. Must
 /// be called while the process has one thread.
 pub fn make(run: &mut ResolvedRun) -> anyhow::Result<bool> {
     let needs_rate =
@@ -68,8 +68,8 @@ pub fn make(run: &mut ResolvedRun) -> anyhow::Result<bool> {
     Ok(true)
 }
 
-/// Makes the earlier runs, and then `run` in this process. A failure of an earlier run counts even if the
-/// main run is stopped or does not start.
+/// Executes the preceding runs, and then `run` in this process. A failure of a preceding run counts even if the main
+/// run is stopped or does not start.
 pub fn and_main_run(mut run: ResolvedRun) -> anyhow::Result<(Option<Finished>, Tally)> {
     let goes_on = make(&mut run)?;
     let checks = run.earlier_checks.clone();
@@ -97,7 +97,7 @@ pub fn without_main_run(checks: &[Check]) -> Tally {
     tally
 }
 
-/// Makes one run beside the folder of the `main` run. None if the user has stopped the command before.
+/// Executes one run in a folder beside that of the `main` run. `None` if the user has already stopped the command.
 fn one(
     runs: &ChildRuns,
     main: &ResolvedRun,

@@ -19,7 +19,7 @@ use super::folder::{INDEX, JUNIT, SUMMARY};
 use super::pool::{STDERR, STDOUT};
 use super::shards::{MERGED, SHARD};
 
-/// The kinds of file that may leave.
+/// The kinds of file that may be exported from a folder of results.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FileKind {
     /// A page of a campaign, or a scenario that such a page links to.
@@ -28,7 +28,7 @@ pub enum FileKind {
     Record,
     /// A report, history, scenario or printed log of a run.
     Run,
-    /// A file that leaves only on request.
+    /// A file that is exported only on request.
     Private(Private),
 }
 
@@ -43,7 +43,7 @@ pub struct ExportOptions {
     link: bool,
 }
 
-/// `None` for a file that never leaves.
+/// The kind of `file`. `None` for a file that is never exported.
 pub fn kind(file: &OwnFile) -> Option<FileKind> {
     let parts = Vec::from_iter(file.name.iter().map(|part| part.to_str().unwrap_or_default()));
     Some(match parts[..] {

@@ -81,7 +81,7 @@ pub struct EndedJob {
     pub(crate) check_error: Option<anyhow::Error>,
 }
 
-/// The caller of [`execute_queue`], which chooses the jobs and hears of their runs.
+/// The source of jobs for [`execute_queue`], which is also notified about their runs.
 pub(crate) trait JobQueue {
     /// The jobs to execute next. Empty if there are none at present.
     fn more(&mut self) -> anyhow::Result<Vec<Job>>;
@@ -234,7 +234,7 @@ fn finish(root: &Path, running: Running, mut run: ChildRun) -> EndedJob {
     EndedJob { job: running.job, run, record, evidence, is_late: running.is_late, check_error }
 }
 
-/// Does what a run that was cut off has left undone: checks its files if it `needs_check`, and records them.
+/// Completes a run that was cut off: checks its files if it `needs_check`, and records them.
 fn complete_files(run: &mut ChildRun, needs_check: bool) -> anyhow::Result<()> {
     let Some(folder) = run.folder.as_deref() else { return Ok(()) };
     if needs_check && has_load(folder) {

@@ -171,9 +171,11 @@ fn try_simulation(out: &Path) -> anyhow::Result<Option<tracer::WorldError>> {
         shows_output: false,
         leaks_clock: false,
     };
-    let mut setup = tracer::Setup::default();
-    setup.fixed_places = Some(runner::run::simulation::places::of(None));
-    setup.needed = vec![options.program.clone()];
+    let setup = tracer::Setup {
+        fixed_places: Some(runner::run::simulation::places::of(None)),
+        needed: vec![options.program.clone()],
+        ..tracer::Setup::default()
+    };
     let ended = tracer::run_world(options, setup);
     remove_folder(&folder)?;
     Ok(ended.err())

@@ -73,7 +73,7 @@ pub(super) struct HangDetector {
 }
 
 impl HangDetector {
-    /// Records the snapshot `now`. Returns an adapter file of the hang if the run is stuck.
+    /// Records the snapshot `now`. Returns a description of the hang if the run is stuck.
     pub(super) fn stuck(&mut self, now: ProgressSnapshot) -> Option<String> {
         let (first, success) = self.first_and_last_success.get_or_insert((now, now));
         if now.last_success > success.last_success {

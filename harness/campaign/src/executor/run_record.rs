@@ -65,7 +65,7 @@ pub struct RunRecord {
     /// The combinations of fault, operation and node that the run exercised.
     #[serde(default)]
     pub coverage: Vec<CoverageCell>,
-    /// An adapter file of the first failure in `remaining`.
+    /// A description of the first failure in `remaining`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub violation: Option<String>,
     /// The first entry of `struck_by`, if all failures of the run are accepted.

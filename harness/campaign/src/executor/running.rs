@@ -57,8 +57,7 @@ pub(super) struct Running {
     /// Whether the run was stopped because the campaign's time budget was used up.
     pub(super) is_late: bool,
     progress: HangDetector,
-    /// Set if the run burns CPU time without progress: an adapter file of the hang, and its virtual
-    /// time.
+    /// Set if the run burns CPU time without progress: a description of the hang, and its virtual time.
     pub(super) hang: Option<(String, Duration)>,
 }
 

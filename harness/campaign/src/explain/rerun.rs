@@ -17,7 +17,7 @@ use crate::acceptance::{Accepted, AcceptedFile};
 use crate::executor::pool::cores;
 use crate::explain::kept_test;
 
-/// Cores for each run in the real world, whose result depends on its timing.
+/// Number of cores reserved for each real run, because its result depends on timing.
 const CORES_OF_A_REAL_RUN: usize = 4;
 
 /// The way in which a recorded run is made again.
@@ -35,10 +35,10 @@ pub struct RerunOptions {
     harness_image: Option<String>,
 }
 
-/// A recorded run that is to be made again.
+/// A recorded run that is to be executed again.
 pub struct Rerun {
     pub info: RunInfo,
-    /// Its options and steps, on the system of `--adapter` if that is given.
+    /// The options and steps of the run, on the system of `--adapter` if that is given.
     pub spec: RunSpec,
     /// The system of `--adapter`.
     pub subject: Option<Subject>,
@@ -58,7 +58,7 @@ impl RerunOptions {
         self.restore_files(run)
     }
 
-    /// The same without an image of the harness.
+    /// Restores the files that were saved with `run`, without entering a container image of the harness.
     pub fn restore_files(&self, run: &Path) -> anyhow::Result<()> {
         repetition::restore_file_limit(run)?;
         if self.adapter.is_some() || self.harness_image.as_deref() == Some("none") {
@@ -110,12 +110,12 @@ impl RerunOptions {
     }
 }
 
-/// The accepted findings that `shrink` and `why` pass over in the run in this folder.
+/// The accepted findings that `shrink` and `why` ignore for the run in this folder.
 pub fn accepted(run: &Path) -> Result<Accepted, runner::usage::BadUsage> {
     AcceptedFile::default().or_beside(kept_test::adapter_file_of(run).as_deref()).read()
 }
 
-/// The run in this folder, from its own scenario file, with the paths that its files have now.
+/// Reads the options of the run in this folder from its scenario file, with the current paths of its files.
 pub fn unchanged(run: &Path) -> Result<RunSpec, runner::usage::BadUsage> {
     RunSpec::from_scenario(run.join(runner::scenario::FILE)).map(moved::followed)
 }

@@ -85,7 +85,7 @@ pub struct RunOutcome {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub was_cut_short: bool,
     pub evidence: Evidence,
-    /// The failures of `evidence` with their adapter files, sorted by [`RunFailure::group`].
+    /// The failures of `evidence` with their descriptions, sorted by [`RunFailure::group`].
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub failures: Vec<RunFailure>,
     #[serde(skip_serializing_if = "Observations::is_empty")]
@@ -183,7 +183,7 @@ impl RunOutcome {
 }
 
 impl RunFailure {
-    /// A failure without any adapter file beyond its signature.
+    /// A failure without any description beyond its signature.
     pub fn of(signature: Signature) -> RunFailure {
         RunFailure { summary: signature.to_string(), signature, ..RunFailure::default() }
     }

@@ -51,7 +51,7 @@ impl Driver<'_> {
         Ok(())
     }
 
-    /// Makes one run. Also returns whether it has failed or was stopped.
+    /// Executes one control run. Also returns whether the run has failed or was stopped.
     fn run_control(&mut self, spec: RunSpec) -> anyhow::Result<(Observed, bool)> {
         let root = self.recorder.root.clone();
         let name = format!("{CONTROL}-{}-{}", spec.workload, random_seed());

@@ -249,7 +249,7 @@ impl<'a> Driver<'a> {
         self.recorder.campaign.journal.ran_out_of_disk = self.runs.disk.has_run_out();
     }
 
-    /// Records a run that has ended, and deletes its files unless someone needs them.
+    /// Records a run that has ended, and deletes its files unless they are still needed.
     pub(super) fn on_end(
         &mut self,
         source: &mut dyn RunSource,

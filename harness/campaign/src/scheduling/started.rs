@@ -23,14 +23,14 @@ use crate::executor::jobs::{EndedJob, Job};
 use crate::executor::pool::through_scenario;
 use crate::outcome::{RunId, RunPurpose};
 
-/// The name of the note.
+/// The name of the file that marks a run as started.
 const STARTED: &str = "started.json";
-/// Its name once the run is known to have failed. Even a full disk allows a file to be renamed.
+/// The name of the marker file once the run is known to have failed. A rename works even on a full disk.
 const FAILED: &str = "failed.json";
 
 #[derive(Serialize, Deserialize)]
 struct StartNote {
-    /// The time in UTC and RFC 3339.
+    /// When the run started, in UTC and RFC 3339.
     started: String,
     name: String,
     seed: u64,

@@ -18,7 +18,7 @@ pub struct StoredSearch {
     pub state: State,
 }
 
-/// The searches among these nights. A state that cannot be read gives a warning.
+/// The searches among these campaign folders. A state file that cannot be read gives a warning.
 pub fn searches(
     nights: impl IntoIterator<Item = CampaignFolder>,
 ) -> impl Iterator<Item = StoredSearch> {

@@ -1,4 +1,4 @@
-//! The behaviour of a system in a run, as a set of texts that can be compared with other runs.
+//! The coverage states ("behaviours") that a run reached, as a set of strings to compare with other runs.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read};
@@ -7,13 +7,13 @@ use std::path::Path;
 use logs::pattern::pattern;
 use report::recorded_run::RecordedRun;
 
-/// Most bytes that are read from the log of a node.
+/// Maximum number of bytes that are read from the log of a node.
 const LOG_MAX: u64 = 4 << 20;
-/// The words with which a planted bug says that it would act. They must not guide a search.
+/// The text that a planted bug logs when it would act. Such lines must not guide a search.
 pub(super) const WOULD_ACT: &str = "planted bug would act";
 
-/// The behaviour in a run: kinds of log lines, answers of each function, and changes of the nodes'
-/// roles under each kind of fault. Only the logs are read from its folder.
+/// The coverage states of a run: kinds of log line, responses to each kind of operation, and role changes under each
+/// kind of fault. Only the logs are read from `folder`.
 pub(super) fn behaviour(folder: &Path, run: &RecordedRun) -> BTreeSet<String> {
     let mut seen = BTreeSet::new();
     for event in &run.events {

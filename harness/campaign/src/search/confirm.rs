@@ -1,5 +1,5 @@
-//! The search of `confirm`: the scenario of a finding with new seeds, in turn with runs that a search
-//! draws from the finding's workloads and kinds of fault.
+//! The search of `confirm`: alternates between the finding's scenario with new seeds, and runs that are generated from
+//! the finding's workloads and kinds of fault.
 
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
@@ -30,7 +30,7 @@ const GRACE: Duration = Duration::from_secs(30);
 
 /// The inputs of `confirm`.
 pub struct Question<'a> {
-    /// The recorded run, on the programs as they are now.
+    /// The options of the recorded run, with the current binaries.
     pub spec: RunSpec,
     pub subject: Subject,
     pub finding: &'a Identity,
@@ -38,7 +38,7 @@ pub struct Question<'a> {
     pub folder: &'a Path,
     pub jobs: usize,
     pub deadline: Instant,
-    /// The number of passes that are enough, if the user has named it.
+    /// The number of passing runs that suffice, if the user has given one.
     pub runs: Option<u32>,
 }
 

@@ -1,4 +1,4 @@
-//! The knowledge of a search from all its runs so far.
+//! The knowledge that a search has gathered from all its runs so far.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -29,20 +29,20 @@ use super::strategy::Started;
 use super::switches::{Kind, Pairs, Switch};
 use crate::outcome::GeneratedCase;
 
-/// The beginning of the behaviours that are assertions.
+/// The prefix of the coverage states that stand for a reached assertion.
 pub(super) const REACHED: &str = "assertion ";
-/// Most runs that are variations of those with a newly reached assertion.
+/// Maximum fraction of runs that are mutations of a run which reached a new assertion.
 const VARIED_SHARE_MAX: f64 = 0.3;
-/// Most runs to vary that a merged search keeps.
+/// Maximum number of parent runs (runs to mutate) that a merged search keeps.
 const MERGED_PARENTS_MAX: usize = 1_000;
-/// So many new functions count like one new behaviour.
+/// This many newly reached functions count as much as one new coverage state.
 const FUNCTIONS_IN_BEHAVIOUR: usize = 10;
 
-/// A run that has reached an assertion first.
+/// A run that was the first to reach an assertion, and from which further runs are derived.
 #[derive(Debug, Serialize, Deserialize)]
 struct Parent {
     trial: GeneratedCase,
-    /// Its share of the variations. It shrinks with each.
+    /// The weight with which this run is picked for mutation. It is halved each time.
     weight: f64,
 }
 
@@ -52,16 +52,16 @@ pub(super) struct Corpus {
     pub(super) coverage: Coverage,
     parents: Vec<Parent>,
     pub(super) behaviours: BTreeSet<String>,
-    /// Number of trials that were drawn.
+    /// Number of test cases that were generated.
     pub(super) trials: u64,
 
-    /// Number of chains of episodes among them, and of those with a long outage.
+    /// Number of those test cases that had a schedule of episodes, and (below) of those with a long outage.
     pub(super) chains: u64,
     pub(super) outages: u64,
     /// The kinds of fault that have had a run of their own.
     pub(super) kinds_tried_alone: BTreeSet<String>,
     pub(super) survey: Survey,
-    /// Each command counts anew, because the programs may have changed.
+    /// The statistics of election storms. Not saved, because the binaries may change between commands.
     #[serde(skip)]
     pub(super) storms: Storms,
     pub(super) pairs: Pairs,
@@ -72,7 +72,7 @@ pub(super) struct Corpus {
     pub(super) measured: Measured,
     #[serde(rename = "reach")]
     pub(super) function_coverage: FunctionCoverage,
-    /// Searches of earlier releases have theirs in another form, and learn them again.
+    /// The known injection points. Earlier releases stored them in another form, so their searches learn them again.
     #[serde(rename = "windows")]
     pub(super) sites: Sites,
 }
@@ -117,9 +117,9 @@ impl Corpus {
         }
     }
 
-    /// Learns from a run: its times, and its functions and sites if it was `observed`. A run in which a node
-    /// failed gives no sites, because many of them would belong to that failure.
-    /// Returns the worth of what was new, in behaviours.
+    /// Learns from a run: its timings, and its functions and injection points if it was `observed`. A run in which a
+    /// node failed gives no injection points, because many would belong to that failure. Returns the amount of new
+    /// coverage, counted in coverage states.
     pub(super) fn learn_faults(
         &mut self,
         started: &Started,
@@ -167,7 +167,7 @@ impl Corpus {
         new
     }
 
-    /// Counts the switches that acted in a run, and the failures that later runs should avoid.
+    /// Counts the switches that took effect in a run, and notes the failures that later runs should avoid.
     pub(super) fn learn_switches(
         &mut self,
         started: &Started,
@@ -215,7 +215,7 @@ impl Corpus {
         self.pairs.add_acted(&acted);
     }
 
-    /// Adds the behaviours of a run of this trial. Returns the number of new ones.
+    /// Adds the coverage states of a run of this test case. Returns the number of new ones.
     pub(super) fn learn_behaviour(
         &mut self,
         trial: GeneratedCase,
@@ -230,7 +230,7 @@ impl Corpus {
         count
     }
 
-    /// Now and then, one of the runs with an assertion that fit.
+    /// Occasionally picks a run to mutate, among those that reached a new assertion and satisfy `fits`.
     pub(super) fn parent(
         &mut self,
         fits: impl Fn(&GeneratedCase) -> bool,
@@ -259,7 +259,7 @@ fn likely_trigger(failure: &Failure, begun: &[BegunStep], shape: ClusterShape) -
     Switch::of_class(strongest).or_else(|| Some(Choice::of(&last.step, shape)?.switch()))
 }
 
-/// The trial with the setup that its run drew, which another seed would not draw.
+/// The test case with the random configuration that its run had, because another seed would choose another one.
 pub(super) fn with_setup_of(trial: &GeneratedCase, run: &RecordedRun) -> GeneratedCase {
     let mut trial = trial.clone();
     if let Some(setup) = run.info.setup.as_ref().and_then(|setup| setup.parse().ok()) {

@@ -20,14 +20,14 @@ const SKIPS_MAX: u32 = 3;
 pub(super) const ELECTION: &str = "a change of the leader";
 pub(super) const INSTALLATION: &str = "the installation of a snapshot";
 
-/// The combinations so far. Only faults whose effect was confirmed count.
+/// The combinations reached so far. Only faults whose effect was confirmed count.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Coverage {
-    /// For each kind of fault the workloads, faults and events that it met.
+    /// For each kind of fault, the workloads, faults and events with which it has coincided.
     met: BTreeMap<String, BTreeSet<String>>,
     /// For each kind the number of runs in which it was skipped or not seen to act, and the last reason.
     skipped: BTreeMap<String, (u32, String)>,
-    /// The workloads that each window has met.
+    /// For each kind of targeted fault, the workloads with which it has run.
     #[serde(default)]
     windows: BTreeMap<Window, BTreeSet<String>>,
     /// The longest time for which a node was cut off, stopped or down, in nanoseconds.
@@ -44,14 +44,14 @@ pub(super) struct Coverage {
     counts: FaultCounts,
 }
 
-/// The faults that were due in the runs of a search.
+/// Counts the faults that were scheduled in the runs of a search.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct FaultCounts {
     due: u64,
-    /// The faults that waited for an event in vain, and the other faults that were skipped.
+    /// Number of faults whose trigger event never came, and (below) of the other faults that were skipped.
     missed_events: u64,
     skipped: u64,
-    /// The faults that began, but whose effect no probe has seen.
+    /// Number of faults that began, but whose effect no probe confirmed.
     #[serde(default)]
     unconfirmed: u64,
 }
@@ -59,7 +59,7 @@ struct FaultCounts {
 /// The combinations of one kind of fault that no run has reached.
 pub(super) struct Gap<'a> {
     pub(super) fault: &'static str,
-    /// The reason, if the fault never acted; empty if no run had it.
+    /// The reason why the fault never took effect, if it never did; empty if no run had the fault.
     pub(super) never_acted: Option<String>,
     pub(super) workloads: Vec<&'a str>,
     pub(super) events: Vec<&'static str>,
@@ -145,7 +145,7 @@ impl Coverage {
         });
     }
 
-    /// Forgets what the next night has to show anew. Its machine may have faults that this one lacked.
+    /// Forgets what the next search must establish again. Its machine may support faults that this one lacked.
     pub(super) fn begin_night(&mut self) {
         self.skipped.clear();
         self.longest_outage = 0;
@@ -153,7 +153,8 @@ impl Coverage {
         self.counts = FaultCounts::default();
     }
 
-    /// Such as `400 scheduled, of which 3 were skipped and 9 waited for an event that never came`.
+    /// The fault counts as text, such as `400 scheduled, of which 3 were skipped and 9 waited for an event that never
+    /// came`.
     pub(super) fn totals(&self) -> Option<String> {
         let [due, skipped, missed] =
             [self.counts.due, self.counts.skipped, self.counts.missed_events].map(words::count);
@@ -173,13 +174,13 @@ impl Coverage {
         })
     }
 
-    /// False for a fault that this system or machine does not seem to have.
+    /// Whether a kind of fault is worth trying. False if this system or machine does not seem to support it.
     pub(super) fn is_usable(&self, kind: &str) -> bool {
         self.met.contains_key(kind)
             || self.skipped.get(kind).is_none_or(|(runs, _)| *runs < SKIPS_MAX)
     }
 
-    /// The reason, if a kind of fault was tried and has never acted.
+    /// The reason why a kind of fault was tried and never took effect, if that is so.
     pub(super) fn why_idle(&self, kind: &str) -> Option<&str> {
         let (_, reason) = self.skipped.get(kind)?;
         (!self.met.contains_key(kind)).then_some(reason)

@@ -1,4 +1,4 @@
-//! Draws one run of a search: its purpose, and then its workloads, settings, load and faults. Pure.
+//! Generates one run of a search at random: its purpose, and then its workloads, settings, load and faults. Pure.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use runner::run::{RunSpec, World, combined};
 use systems::ReadMode;
 
 use super::chain::faults::{self, Choice};
-use super::chain::{self, Outline, Purpose};
+use super::chain::{self, Purpose, ScheduleInputs};
 use super::corpus::Corpus;
 use super::load;
 use super::measured::SLOW_FACTOR;
@@ -24,31 +24,32 @@ use super::strategy::Started;
 use super::switches::{Chooser, Kind, Offer, Switch, Switches};
 use crate::outcome::GeneratedCase;
 
-/// Most switches that a run leaves out, or tries to leave out, because of known failures.
+/// Maximum number of switches that a run leaves out, or tries to leave out, because of known failures.
 const LEFT_OUT_MAX: usize = 24;
 /// The share of the runs that leave out the trigger of an accepted finding.
 const WITHOUT_TRIGGER: f64 = 0.75;
 /// Each of these kinds of fault gets one of the first runs for itself, so that the first findings are small.
 const ORDINARY_FAULTS: [&str; 3] = ["partition", "kill", "pause"];
-/// Few systems promise to survive damaged files, so such faults wait until every other kind of fault has
-/// been tried, but at most for so many runs.
+/// Few systems claim to survive damaged files, so such faults are postponed until every other kind of fault has been
+/// tried, but for at most this many runs.
 const DAMAGE_AFTER_RUNS: u64 = 25;
-/// Most workloads of a run, and of a run that is there for its injection points.
+/// Maximum number of workloads in a run, and (below) in a run that targets injection points.
 const WORKLOADS_MAX: usize = 4;
 const LEAN_WORKLOADS: usize = 2;
-/// One of so many runs has a long outage, beginning with the third run.
+/// One in this many runs has a long outage, beginning with the third run.
 const OUTAGE_EVERY: u64 = 10;
 const FIRST_OUTAGE: u64 = 2;
-/// Their lengths in seconds, which take turns. They outlast timeouts of 10, 15, 30 and 60 s.
+/// The lengths of the long outages in seconds, used in rotation. They outlast timeouts of 10, 15, 30 and 60 s.
 const OUTAGES: [u64; 6] = [18, 35, 13, 18, 13, 65];
-/// One of so many runs tests a limit on the failover, beginning with the second run, with so many faults.
+/// One in this many runs tests a failover limit, beginning with the second run. Below: its number of faults.
 const MINORITY_EVERY: u64 = 4;
 const MINORITY_FAULTS: u32 = 5;
-/// With fewer operations per second, faults would meet none.
+/// Minimum operations per second. At a lower rate, faults would overlap with no operation.
 const RATE_MIN: f64 = 10.0;
-/// With more client processes, starting their spares would take most of the CPU time of a run.
+/// Maximum number of client processes for a run with extra clients. Starting more would take most of its CPU time.
 const SPARED_PROCESSES_MAX: usize = 5;
-/// The timeout of so many processes outlasts most faults, because each timeout starts a new process.
+/// The operation timeout of a run with many client processes. It outlasts most faults, because each timeout starts a
+/// new process.
 const PROCESS_TIMEOUT: Duration = Duration::from_secs(6);
 
 pub(super) const HEAVY_LOAD: &str = "heavy";
@@ -57,7 +58,8 @@ pub(super) const HEAVY_LOAD: &str = "heavy";
 #[derive(Debug, Clone, Copy)]
 struct Size {
     length: Duration,
-    /// On three nodes. A simulated operation takes about 3 ms of CPU time, and a real operation half of that.
+    /// Number of operations on three nodes. A simulated operation takes about 3 ms of CPU time, and a real one half of
+    /// that.
     operations: f64,
     is_heavy: bool,
 }
@@ -78,22 +80,22 @@ impl Size {
     }
 }
 
-/// The inputs for drawing a run.
+/// The inputs for generating a run.
 pub(super) struct Draw<'a> {
     pub(super) plan: &'a Plan,
     pub(super) corpus: &'a Corpus,
     pub(super) world: World,
-    /// An earlier run whose options, workloads and kinds of fault it takes.
+    /// An earlier run from which the new run takes its options, workloads and kinds of fault.
     pub(super) parent: Option<&'a GeneratedCase>,
-    /// A workload that still lacks a verdict. It gets a short run of its own.
+    /// A workload that has had no conclusive run yet. It gets a short run of its own.
     pub(super) unjudged: Option<&'a str>,
     /// The longest run that fits into the budget.
     pub(super) length_max: Duration,
 }
 
 impl<'a> Draw<'a> {
-    /// If the run would probably end in a known failure, it is drawn again with the same random numbers
-    /// and without one suspect of that failure.
+    /// Generates a run. If it would probably end in a known failure, it is generated again with the same random
+    /// numbers, but without one of the switches suspected of causing that failure.
     pub(super) fn run(&self, rng: &mut ChaCha8Rng) -> Started {
         let avoided = self.corpus.steering.avoided(rng);
         let purpose = self.purpose(rng);
@@ -204,7 +206,7 @@ impl<'a> Draw<'a> {
         }
         trial.fit(space);
 
-        let outline = Outline {
+        let outline = ScheduleInputs {
             space,
             purpose,
             chooser: &chooser,
@@ -247,7 +249,7 @@ impl<'a> Draw<'a> {
         self.plan.space.adapter_file.has_process_per_client() && self.corpus.measured.is_costly()
     }
 
-    /// Takes the faults out of `usable` whose turn has not come yet.
+    /// Removes the kinds of fault from `usable` that are postponed to later runs.
     fn postpone_faults(&self, purpose: Purpose<'_>, usable: &mut Vec<&'static str>) {
         let is_damage = |kind: &str| FaultClass::of(kind) == Some(FaultClass::DamagedFile);
         let is_untried = |kind: &&'static str| {
@@ -263,8 +265,8 @@ impl<'a> Draw<'a> {
         }
     }
 
-    /// TCP, and many systems, double the pause between retries. After an outage of 65 s, the next
-    /// retry can therefore be 65 s away, and the recovery begins only then.
+    /// The recovery limit for a run. TCP and many systems use exponential backoff, so after an outage of 65 s the next
+    /// retry can be 65 s away, and the recovery begins only then.
     fn recovery_limit(&self, spec: &RunSpec) -> Duration {
         let longest_fault = spec.steps.iter().map(|step| step.length).max().unwrap_or_default();
         let after_backoff = Duration::from_secs((longest_fault * 2).as_secs());
@@ -276,7 +278,8 @@ impl<'a> Draw<'a> {
         has_windows.then_some(&self.corpus.sites)
     }
 
-    /// About half of the simulated runs without a storm aim at injection points, and a fifth at nodes that catch up.
+    /// Picks the run's purpose. Of the simulated runs without an election storm, about half target injection points,
+    /// and a fifth make nodes catch up.
     fn purpose(&self, rng: &mut ChaCha8Rng) -> Purpose<'a> {
         let corpus = self.corpus;
         let outage = Duration::from_secs(OUTAGES[corpus.outages as usize % OUTAGES.len()]);
@@ -324,7 +327,7 @@ impl<'a> Draw<'a> {
         }
     }
 
-    /// Its workloads, options and settings.
+    /// Picks the workloads, options and settings of the run.
     fn trial(
         &self,
         purpose: Purpose<'_>,
@@ -397,7 +400,7 @@ impl<'a> Draw<'a> {
         space.with_options(space.with_fewest_nodes(trial), &options)
     }
 
-    /// Each workload gets the rate of a run, so the whole rate is divided between them.
+    /// Sets the load. The rate option applies to each workload, so the total rate is divided between the workloads.
     fn set_load(&self, spec: &mut RunSpec, size: Size) {
         let space = &self.plan.space;
         let workloads = load::workloads_of(space, spec);
@@ -427,7 +430,7 @@ impl<'a> Draw<'a> {
         spec.rate = (whole.min(capacity / 2.0) / count).ceil();
     }
 
-    /// Draws the ways to bring hidden damage to light.
+    /// Picks options that expose hidden damage, such as replica comparisons, a final crash and extra final reads.
     fn add_exposures(&self, spec: &mut RunSpec, usable: &[&str], rng: &mut ChaCha8Rng) {
         spec.compare_every = Some(Duration::from_millis(if rng.random() { 500 } else { 2_000 }));
         if self.unjudged.is_some() {

@@ -1,4 +1,4 @@
-//! The phases of a search: its runs with the simulation beside them, and then the work on its findings.
+//! The phases of a search: its runs, with the store's simulation beside them, and then the work on its findings.
 
 use std::path::PathBuf;
 use std::time::Instant;
@@ -17,16 +17,16 @@ use crate::executor::jobs::JobLimits;
 use crate::executor::machine::Machine;
 use crate::scheduling::{Driver, RunSource, ScenarioTarget};
 
-/// The surroundings of a search.
+/// The environment in which a search runs.
 pub(super) struct Setting<'a> {
     pub(super) runs: &'a ChildRuns,
     pub(super) subject: &'a Subject,
     pub(super) machine: &'a Machine,
-    /// Whether that machine can make any run.
+    /// Whether the machine can execute any run at all.
     pub(super) can_run: bool,
     /// The positions of the accepted findings that apply.
     pub(super) entries: &'a [usize],
-    /// The folder of the search from which it started.
+    /// The folder of the earlier search from which this search started.
     pub(super) origin: Option<PathBuf>,
     pub(super) earlier: &'a CampaignFolders,
 }

@@ -25,10 +25,10 @@ pub struct Exploration<'a> {
     pub results: &'a Mutex<Explored>,
 }
 
-/// Set by an executable that links the store.
+/// The function that searches the store's replicas. Set by an executable that links the store.
 pub static EXPLORER: OnceLock<fn(Exploration<'_>)> = OnceLock::new();
 
-/// Simulates until `runs` returns, first the plans of the search in the folder `origin`.
+/// Simulates the store's replicas until `runs` returns, beginning with the plans of the search in the folder `origin`.
 pub(super) fn beside(
     hunt: &mut Hunt<'_>,
     origin: Option<&Path>,

@@ -9,8 +9,8 @@ use tracer::functions;
 
 use crate::executor::maps::join_maps;
 
-/// A function that this share of so many runs has called is ordinary. Its breakpoint would cost time
-/// and tell nothing.
+/// A function is ordinary once this fraction of the runs has called it (below: the minimum number of runs). Its
+/// breakpoint would cost time and tell nothing.
 const ORDINARY_SHARE: f64 = 0.7;
 const ORDINARY_RUNS_MIN: u32 = 2;
 
@@ -58,7 +58,7 @@ impl FunctionCoverage {
         self.counts.len() - known
     }
 
-    /// Reads the programs that were not read yet. One that is gone has no functions.
+    /// Reads the function names of the executables that were not read yet. A missing executable has no functions.
     pub(super) fn read_names(&mut self) {
         for program in self.programs.iter().filter(|program| self.read.insert((*program).clone())) {
             let own = functions::own(program.as_ref()).unwrap_or_default();
@@ -85,7 +85,7 @@ impl FunctionCoverage {
         self.names.get(&function).map(String::as_str)
     }
 
-    /// Number of runs that called a function; all for an ordinary one.
+    /// Number of runs that called a function. An ordinary function counts as called by all runs.
     pub(super) fn count(&self, function: u64) -> u32 {
         if self.ordinary.contains(&function) {
             self.runs
@@ -94,7 +94,7 @@ impl FunctionCoverage {
         }
     }
 
-    /// Such as `4,100 of 25,427 reached`; none if no program has functions.
+    /// The coverage as text, such as `4,100 of 25,427 reached`. `None` if no executable has known functions.
     pub(super) fn totals(&self) -> Option<String> {
         let reached =
             self.names.keys().filter(|function| self.counts.contains_key(function)).count();
@@ -133,9 +133,9 @@ impl FunctionCoverage {
     }
 }
 
-/// Most rare functions that are named.
+/// Maximum number of rare functions to list.
 const RARE_MAX: usize = 12;
-/// The greatest share of the runs that has called a rare function.
+/// A function is rare if at most this fraction of the runs has called it.
 const RARE_SHARE: f64 = 0.1;
 
 impl FunctionCoverage {
@@ -169,7 +169,8 @@ pub(super) mod tests {
         FunctionCoverage { names, ..FunctionCoverage::default() }
     }
 
-    /// The records of a run whose node 1 called these, each at its time and after so many changes.
+    /// The observations of a run in which node 1 made these calls, each given as function, time and number of prior
+    /// changes.
     pub(in super::super) fn calling(calls: &[(&str, i64, u64)]) -> Observed {
         let mut observed = Observed::default();
         let call = |&(name, time, changes): &(&str, i64, u64)| Call {

@@ -11,13 +11,13 @@ use crate::evaluation::{Evaluation, finding_file};
 #[derive(Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Hunted {
-    /// The exit code of the command line. No findings are a pass only if this is 0.
+    /// The exit code of `hunt`. A search without findings has passed only if this is 0.
     pub exit_code: i32,
     /// The folder with `index.html`, from which the search can be continued.
     pub folder: PathBuf,
-    /// Number of runs, with those of earlier commands in this folder.
+    /// Number of runs, including those of earlier commands in this folder.
     pub runs: u64,
-    /// One for each defect that is not accepted.
+    /// One finding for each defect that is not accepted.
     pub findings: Vec<Found>,
     /// The last lines that the command line prints.
     pub summary: String,
@@ -29,15 +29,15 @@ pub struct Hunted {
 #[derive(Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Found {
-    /// Such as `Stale read on n2 during a partition`.
+    /// The title of the finding, such as `Stale read on n2 during a partition`.
     pub title: String,
     /// The violation, in a line.
     pub summary: String,
-    /// The shell command that repeats it.
+    /// The shell command that repeats the failure.
     pub command: String,
-    /// The folder of its smallest run; none if it was found in a simulated cluster.
+    /// The folder of the finding's smallest run. `None` for a finding of the store's in-process simulation.
     pub run: Option<PathBuf>,
-    /// Its page.
+    /// The path of the finding's HTML page.
     pub page: PathBuf,
 }
 

@@ -19,9 +19,9 @@ use super::switches::{Chooser, Kind, Offer, Switch, Switches};
 const COLLECTIONS: &str = "collections";
 /// The weight of a workload in which one operation takes about four requests.
 const COSTLY_WEIGHT: f64 = 0.25;
-/// The weight of the operations of a feature that may have a defect. Defects cluster.
+/// The weight of the operations of a feature that is suspected of a defect, because defects tend to cluster.
 const SUSPECTED_WEIGHT: f64 = 2.0;
-/// A run has few of its optional operations or most of them. Some bugs need two operations, and others
+/// The fraction of its optional operations that a run enables: few or most. Some bugs need two operations, and others
 /// are hidden by an operation.
 const OPTIONAL_SHARES: [f64; 2] = [0.35, 0.8];
 
@@ -48,7 +48,7 @@ fn operation(workload: &Workload, name: &str) -> Switch {
     Kind::Operation.named(format!("{}/{name}", feature(workload)))
 }
 
-/// The names of all its operations. A test template has none, and counts as one operation.
+/// The names of all operations of a workload. A test template has none, and counts as one operation.
 pub(super) fn operations(workload: &'static Workload) -> impl Iterator<Item = &'static str> {
     let optional = workload.optional_operations().iter().map(|optional| optional.name);
     workload
@@ -69,8 +69,8 @@ pub(super) struct Wanted<'a> {
 }
 
 impl Wanted<'_> {
-    /// Gives a run workloads with different features, as far as they go together. The second workload
-    /// is a collection, unless the first is.
+    /// Gives a run workloads with different features, as far as they are compatible. The second workload is a
+    /// collection, unless the first is.
     pub(super) fn choose(
         &self,
         spec: RunSpec,
@@ -106,8 +106,8 @@ impl Wanted<'_> {
         spec
     }
 
-    /// Draws a kind of operation, and then a workload that has it. So many similar workloads do not
-    /// crowd out a single workload with many kinds of operation.
+    /// Picks a kind of operation, and then a workload that has it. That way, many similar workloads do not crowd out a
+    /// single workload with many kinds of operation.
     fn pick(
         &self,
         workloads: &[&'static Workload],

@@ -17,18 +17,18 @@ use workloads::history::{Event, EventKind};
 
 use crate::executor::pool::ChildRun;
 
-/// Only the latest samples count, because the machine and the programs may change.
+/// Number of latest samples that are kept. Older ones are dropped, because the machine and the binaries may change.
 const SAMPLES_MAX: usize = 15;
-/// The failover time of a system in which no failover was seen, and the least that is assumed.
+/// The failover time that is assumed until one was measured, and the minimum that is ever assumed.
 pub(super) const FAILOVER_MIN: Duration = Duration::from_secs(1);
-/// A system whose leader was away for so long without a successor has no automatic failover.
+/// A system that has no new leader this long after losing its leader is taken to have no automatic failover.
 const FAILOVER_MAX: Duration = Duration::from_secs(30);
-/// A run lasts for at least so many failovers, and a real run for so many starts of its cluster. The
-/// recovery limit is at least as long.
+/// A run lasts for at least this many failover times, and a real run for this many cluster start times. The recovery
+/// limit is at least as long.
 pub(super) const SLOW_FACTOR: u32 = 3;
 const UNTIMED_ELECTION: Duration = Duration::from_secs(90);
-/// A system is costly if a run of two seconds without faults takes so much CPU time. A healthy run of
-/// most systems takes less than half of that.
+/// A system is costly if a fault-free run of two seconds takes this much CPU time. A healthy run of most systems takes
+/// less than half of that.
 const COSTLY_RUN: Duration = Duration::from_millis(2_500);
 /// The faults that take a leader away without a warning.
 const SILENT_OUTAGES: [&str; 3] = ["partition", "pause", "power-loss"];
@@ -63,12 +63,12 @@ impl Samples {
 pub(super) struct Measured {
     /// Seconds until a real cluster served.
     starts: Samples,
-    /// The same in virtual time.
+    /// Seconds of virtual time until a simulated cluster served.
     #[serde(rename = "sealed_starts")]
     simulated_starts: Samples,
     /// Seconds from the loss of the leader until another node led.
     failovers: Samples,
-    /// The same after a kill, which the other nodes may notice at once.
+    /// Like `failovers`, but after a kill, which the other nodes may notice at once.
     failovers_after_kills: Samples,
     /// The longest time for which the leader was away without a successor.
     longest_vacancy: Duration,
@@ -91,8 +91,8 @@ fn has_leader(sample: &RoleSample) -> bool {
     sample.nodes.values().any(|role| role.leads())
 }
 
-/// The answers per second, if the clients waited for answers during most of their time. One slow
-/// answer for each client may only be its first connection.
+/// The responses per second, if the clients spent most of their time waiting for responses. One slow response per
+/// client does not count, because it may only be the first connection.
 fn saturated_rate(events: &[Event]) -> Option<f64> {
     let operations = pair(events);
     let end = events.last()?.time;
@@ -144,7 +144,7 @@ impl Measured {
         if world == World::Sealed { &self.simulated_capacities } else { &self.capacities }.median()
     }
 
-    /// Only a fault that hit the leader and nothing else tells the time of a failover.
+    /// Adds the failover times of a run. Only a fault that hit the leader and no other node gives a sample.
     fn add_failovers(&mut self, faults: &[FaultRecord], roles: &[RoleSample]) {
         let sole_leader = |sample: &RoleSample| {
             let mut leaders = sample.nodes.iter().filter(|(_, role)| role.leads());
@@ -215,8 +215,8 @@ impl Measured {
         self.longest_election = self.longest_election.max(Duration::from_nanos(took));
     }
 
-    /// The time for an election, until a failover is timed: an election that outlasts a recovery
-    /// `limit` may only show that the system is slow.
+    /// The time allowed for an election until a failover has been measured; `None` afterwards. An election that
+    /// outlasts the recovery `limit` may only show that the system is slow.
     pub(super) fn election_limit(&self, limit: Duration) -> Option<Duration> {
         (!self.has_timed_failover()).then(|| limit.max(UNTIMED_ELECTION))
     }
@@ -225,8 +225,8 @@ impl Measured {
         self.timed_failover().is_some()
     }
 
-    /// The least recovery limit that is fair to this system. Until a failover is timed, any election
-    /// stands for it.
+    /// The shortest recovery limit that is fair to this system. Until a failover is measured, the longest election is
+    /// used.
     pub(super) fn recovery_limit(&self) -> Duration {
         let election =
             if self.has_timed_failover() { Duration::ZERO } else { self.longest_election };
@@ -243,7 +243,7 @@ impl Measured {
         self.has_one_leader && self.failovers.0.is_empty() && self.longest_vacancy < FAILOVER_MAX
     }
 
-    /// Until a failover is seen, it is taken to last as long as a start, which has an election too.
+    /// The failover time. Until one is measured, it is assumed to equal the start time, which includes an election too.
     pub(super) fn failover(&self) -> Duration {
         let assumed =
             self.lacks_failover().then(|| self.start().max(self.longest_vacancy).min(FAILOVER_MAX));
@@ -257,7 +257,7 @@ impl Measured {
         Duration::from_millis(time.as_millis() as u64)
     }
 
-    /// The failover, also below a second; none until one was timed. A sample of the roles shows a new
+    /// The measured failover time, which may be below a second; `None` until one was measured. Role sampling sees a new
     /// leader half an interval late, on average.
     pub(super) fn timed_failover(&self) -> Option<Duration> {
         let seen = self.failovers.or(&self.failovers_after_kills).time()?;
@@ -276,14 +276,15 @@ impl Measured {
         self.preflight_cpu.is_some_and(|cpu| cpu >= COSTLY_RUN)
     }
 
-    /// The number of real runs that fit on so many cores. The number grows with the measured runs,
-    /// because the first run of a search is lighter than later ones.
+    /// The number of real runs that fit on `cores` cores. The number grows as more runs are measured, because the first
+    /// run of a search is lighter than later ones.
     pub(super) fn real_runs_on(&self, cores: f64) -> usize {
         let fitting = self.cores.median().map_or(0, |used| (cores / used) as usize);
         if self.cores.0.len() < SAMPLES_MAX { fitting.min(2 * self.cores.0.len()) } else { fitting }
     }
 
-    /// Such as `start 1.20 s, failover 21.3 s, operation 4.10 ms (medians of the latest runs)`.
+    /// The measurements as text, such as `start 1.20 s, failover 21.3 s, operation 4.10 ms (medians of the latest
+    /// runs)`.
     pub(super) fn words(&self) -> Option<String> {
         let part = |name: &str, samples: &Samples| {
             Some(format!("{name} {}", words::duration((samples.median()? * 1e9) as u64)))
@@ -332,7 +333,7 @@ mod tests {
         assert_eq!(failover(&[pause("n1", 40), pause("n2", 20)], "primary"), 1);
     }
 
-    /// The cluster has no leader from second 2 to second 41.
+    /// The measurements of a run whose cluster has no leader from second 2 to second 41.
     fn slow_election(faults: &[FaultRecord]) -> Measured {
         let roles: Vec<RoleSample> = from_value(json!([
             { "time": 0, "nodes": { "n1": { "role": "leader", "term": 1 }, "n2": { "role": "follower", "term": 1 } } },

@@ -17,7 +17,7 @@ use crate::executor::folder::CampaignFolders;
 use crate::executor::shards::{Merged, MergedCampaign, Part};
 use crate::render::finding_page::FindingPages;
 
-/// Writes the state and the pages of `night`, with the runs of its findings.
+/// Merges the shards of a search: writes the merged state and pages, with the runs of the findings.
 pub fn merge(
     parts: &[Part],
     mut merged: Merged,

@@ -55,5 +55,5 @@ pub use self::hunted::{Found, Hunted};
 pub use self::spec::HuntSpec;
 pub use self::start::hunt;
 
-/// Name of the folder with all searches, in that of the results.
+/// The subfolder of the results folder that holds all searches.
 pub const GROUP: &str = "hunt";

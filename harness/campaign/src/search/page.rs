@@ -11,13 +11,13 @@ use super::untried;
 use crate::evaluation::Evaluation;
 use crate::render::page::{page, table};
 
-/// The file with all functions.
+/// The name of the file that lists all functions.
 pub(super) const FUNCTIONS: &str = "functions.txt";
-/// Most functions that are named for one module, and for all together.
+/// Maximum number of functions to list for one module, and (below) for all modules together.
 const NAMES_IN_MODULE_MAX: usize = 60;
 const NAMES_MAX: usize = 8_000;
 
-/// Renders the page. The functions are there once the search `has_ended`.
+/// Renders the page. The functions are listed only once the search `has_ended`.
 pub(super) fn render(state: &State, evaluation: &Evaluation, has_ended: bool) -> String {
     let gaps = &state.gaps();
     let news = state.curve();

@@ -9,23 +9,23 @@ use runner::run::World;
 
 use super::measured::Measured;
 
-/// Most real runs on one core, because each also takes memory.
+/// Maximum number of real runs per core, because each run also takes memory.
 const REAL_RUNS_PER_CORE: usize = 4;
 /// The part of their cores that real runs may use on average. The rest is for their peaks.
 const UTILISATION: f64 = 0.8;
-/// With one run at a time, simulated runs get so many times the time of real runs. For a costly
-/// system it is the other way round, because its simulation is no faster than real time.
+/// With one run at a time, simulated runs get this many times the time of real runs. For a costly system it is the
+/// other way round, because its simulation is no faster than real time.
 const SIMULATED_TIME_FACTOR: u32 = 2;
 
 /// The limit of concurrent runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Places {
     Jobs(usize),
-    /// As many runs as fit on so many cores.
+    /// As many runs as fit on this number of cores.
     Cores(usize),
 }
 
-/// The runs of one world.
+/// Counts the runs of one execution mode (real or simulated).
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Usage {
     pub(super) running: usize,
@@ -37,7 +37,7 @@ pub(super) struct Usage {
 pub(super) struct Occupancy {
     pub(super) real: Usage,
     pub(super) simulated: Usage,
-    /// Whether the simulation takes the place of a simulated run.
+    /// Whether the store's in-process simulation occupies the job slot of one simulated run.
     pub(super) explores: bool,
     /// Time since the latest start of a real run.
     pub(super) since_real_start: Duration,
@@ -58,7 +58,7 @@ impl Places {
         count
     }
 
-    /// The world of the next run; none while the machine is full. `only` is the world of all runs.
+    /// The execution mode of the next run; `None` while the machine is full. `only` fixes the mode of all runs.
     pub(super) fn next_world(
         self,
         only: Option<World>,

@@ -13,7 +13,7 @@ use super::space::Space;
 use super::trial::INTERVAL_MIN;
 use crate::outcome::GeneratedCase;
 
-/// Shorter runs have no time for the longest interval between faults that is drawn.
+/// Minimum length of a run that has time for the longest interval between faults that a search picks.
 const SHORT_RUN: Duration = Duration::from_secs(14);
 
 /// A part of the search that a benchmark can leave out, to see what it adds.
@@ -48,7 +48,7 @@ pub enum Technique {
     Splits,
 }
 
-/// The options that all runs have. They replace drawn ones.
+/// The options that all runs of a search have. They override the randomly chosen options.
 #[derive(Default)]
 pub(super) struct Common {
     /// The system; none for the default one.
@@ -64,7 +64,7 @@ pub(super) struct Common {
 }
 
 impl Common {
-    /// The whole run of a trial, without its seed.
+    /// The complete options for a run of this test case, without the seed.
     pub(super) fn run(&self, trial: &GeneratedCase) -> RunSpec {
         let mut spec =
             self.subject.iter().fold(trial.spec.clone(), |spec, subject| subject.applied_to(spec));
@@ -89,7 +89,7 @@ impl Common {
 pub(super) struct Plan {
     pub(super) seed: u64,
     pub(super) space: Space,
-    /// The world of all runs; none for both.
+    /// The execution mode of all runs. `None` allows both real and simulated runs.
     pub(super) world: Option<World>,
     pub(super) places: Places,
     pub(super) common: Common,

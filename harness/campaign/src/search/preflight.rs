@@ -36,9 +36,9 @@ use crate::scheduling::{FinishedRun, RunPlan, dismiss, note_start, read_outcome}
 const TIME_LIMIT: Duration = Duration::from_secs(2);
 /// Operations per second, unless the adapter file has rates.
 const RATE: f64 = 40.0;
-/// Real time after which the simulated run is killed, if the search can do without that world.
+/// Wall-clock time after which the simulated preflight run is killed, if the search can do without simulated runs.
 const SIMULATED_TIMEOUT: Duration = Duration::from_secs(40);
-/// It also gets so many times the real start, because all its processes share one core.
+/// The simulated run also gets this many times the real start time, because all its processes share one core.
 const SIMULATED_SLOWDOWN: u32 = 10;
 /// Number of lines of stderr that explain a run without results.
 const STDERR_LINES: usize = 12;
@@ -67,8 +67,8 @@ pub(super) fn check(plan: &Plan) -> Result<(), BadUsage> {
     refusal(&first).map_or(Ok(()), |reason| Err(BadUsage(reason)))
 }
 
-/// Takes out of the plan what the machine cannot do, and notes the parts that no run can test then.
-/// Returns whether any run can be made.
+/// Removes from the plan what the machine cannot do, and records the parts that no run can test then. Returns whether
+/// any run is still possible.
 pub(super) fn fit_to(machine: &Machine, plan: &mut Plan, untested: &mut Untested) -> bool {
     let [real, simulated] = [World::Real, World::Sealed]
         .map(|world| spec(plan, &trial(plan, plan.space.workloads[0], world)));
@@ -164,11 +164,11 @@ pub(super) fn spec(plan: &Plan, trial: &GeneratedCase) -> RunSpec {
     plan.common.run(trial).duration(TIME_LIMIT)
 }
 
-/// The result of a short run.
+/// The result of a short preflight run.
 struct Attempt {
     is_made: bool,
     evidence: Evidence,
-    /// Whether it tested anything.
+    /// Whether the run tested anything.
     works: bool,
     has_met_limits: bool,
     summary: String,
@@ -203,9 +203,9 @@ impl Attempt {
         }
     }
 
-    /// Whether this simulated run shows that the system needs something that a simulation lacks. A
-    /// violated history or assertion never does: it is the system's own. A node that fails only here
-    /// does if it was refused something, or spins.
+    /// Whether this simulated run shows that the system needs something that the simulation lacks. A violated history
+    /// or assertion never shows that: it is the system's own defect. A node that fails only in the simulation does, if
+    /// it spins or the simulation refused it something.
     fn is_spoilt_by_its_world(&self, real: &Attempt) -> bool {
         let failed = || self.evidence.failures.iter().map(|failure| failure.check.as_str());
         if self.works && !failed().all(|check| [CRASH, RECOVERY, SPIN].contains(&check)) {
@@ -218,8 +218,8 @@ impl Attempt {
     }
 }
 
-/// Makes the run, and keeps its files unless it is valid. None if the user stopped it before it
-/// showed a violation.
+/// Executes the run, and keeps its files unless it is valid. `None` if the user stopped it before it showed a
+/// violation.
 fn attempt(
     runs: &ChildRuns,
     root: &Path,

@@ -1,4 +1,4 @@
-//! The options that choose the programs of a search and narrow it. A continued search keeps them.
+//! The options that select the binaries of a search and narrow its choices. A continued search keeps them.
 
 use std::path::PathBuf;
 

@@ -47,22 +47,22 @@ const SAVE_PAUSE_FACTOR: u32 = 50;
 #[derive(Clone, Copy)]
 pub(super) struct Budget {
     pub(super) search: Duration,
-    /// Time after the search at which runs are stopped.
+    /// The grace period after the search, at whose end the remaining runs are stopped.
     pub(super) grace: Duration,
-    /// Time after the search for its findings.
+    /// The time after the search for explaining its findings.
     pub(super) explaining: Duration,
     /// The time by which the command ends, with its retries and explanations.
     pub(super) finish_by: Instant,
-    /// CPU time for the search, which then ends sooner.
+    /// A limit on the search's CPU time. The search ends early if it is reached.
     pub(super) cpu: Option<Duration>,
-    /// Number of findings that are enough.
+    /// The search ends once it has this many findings.
     pub(super) findings: Option<usize>,
 }
 
 /// Called after each generated run, with the folder of the search and its CPU time so far.
 pub type Observer = fn(&Path, &Started, &EndedJob, Duration) -> anyhow::Result<()>;
 
-/// Set by the tool that measures searches.
+/// The callback for each generated run. Set by the tool that benchmarks searches.
 pub static OBSERVER: OnceLock<Observer> = OnceLock::new();
 
 /// The results of the store's simulation, which runs on another thread, that are not yet recorded.
@@ -84,13 +84,13 @@ pub(super) struct Hunt<'a> {
     pub(super) began: Instant,
     /// CPU time of this command before the search.
     cpu_before: Duration,
-    /// The runs of the origin's findings, with which a new search begins.
+    /// The failed runs of the earlier search's findings, which a new search retries first.
     retries: VecDeque<Job>,
     /// The time that experiments and repetitions have taken, summed over their runs.
     on_findings: Duration,
     cpu_on_findings: Duration,
     errors_in_a_row: u32,
-    /// None once the budget is used up.
+    /// The live status line. `None` once the budget is used up.
     pub(super) status: Option<Status>,
     next_save: Instant,
 }
@@ -237,7 +237,7 @@ impl<'a> Hunt<'a> {
         runner::host::cpu_time().saturating_sub(self.cpu_before)
     }
 
-    /// A run about a finding, or else a new run in this world.
+    /// The next run: a follow-up on a finding, or else a new run in the execution mode `world`.
     fn next_in(
         &mut self,
         world: World,

@@ -25,7 +25,7 @@ use crate::outcome::GeneratedCase;
 const RUN_NODES: u16 = 5;
 /// Number of nodes of a user's system whose adapter file names none.
 const FEW_NODES: u16 = 3;
-/// Numbers that are tried if the adapter file refuses the usual one.
+/// The numbers of nodes to try if the adapter file refuses the usual number.
 const OTHER_NODES: [u16; 9] = [3, 5, 4, 6, 7, 8, 9, 2, 1];
 const TIME_LIMIT: &str = "time-limit";
 /// The values of `--snapshot-entries` for an adapter file that uses it and names none.
@@ -48,22 +48,22 @@ pub(super) struct Space {
     pub(super) adapter_file: Arc<Adapter>,
     pub(super) workloads: Vec<&'static str>,
     faults: Vec<&'static FaultKind>,
-    /// The faults that are not among them only because the nodes keep no data.
+    /// The faults that are left out only because the nodes keep no data.
     pub(super) omitted_faults: Vec<&'static FaultKind>,
-    /// The values of each option. One that stands twice is drawn twice as often.
+    /// The possible values of each option. Listing a value twice doubles its probability.
     options: BTreeMap<String, Vec<String>>,
-    /// For each setting that is drawn or fixed, its choices as `NAME=VALUE`.
+    /// For each setting that is fixed or chosen at random, its choices as `NAME=VALUE`.
     settings: Vec<Vec<String>>,
-    /// A combination that the adapter file accepts.
+    /// One combination of options that the adapter file is known to accept.
     accepted: Options,
     exclusions: Vec<Exclusion>,
-    /// A further number of nodes for storms, if the adapter file names no numbers.
+    /// A further cluster size for election storms, if the adapter file names no numbers of nodes.
     pub(super) added_nodes: Option<u16>,
     /// The limits of the adapter file that are about the failover.
     pub(super) failover_limits: Vec<Limit>,
     /// The kinds of fault that this machine cannot inject in real runs.
     pub(super) only_simulated: Vec<&'static str>,
-    /// Whether the command line names programs, workloads or faults. The simulation knows none of those.
+    /// Whether the command line names binaries, workloads or faults, none of which the store's simulation supports.
     pub(super) is_narrowed: bool,
     /// The value of `--without-operations` for all runs.
     pub(super) without_operations: Option<String>,
@@ -183,8 +183,8 @@ impl Space {
         Ok(space)
     }
 
-    /// Takes the trigger of an accepted defect out of the choices. A workload goes too if it tests nothing
-    /// without an operation.
+    /// Removes the trigger of an accepted defect from the choices. Removing an operation also removes a workload that
+    /// tests nothing without it.
     pub(super) fn leave_out(&mut self, part: &LeftOut) -> Result<(), BadUsage> {
         let had_faults = !self.faults.is_empty();
         match part {
@@ -231,14 +231,14 @@ impl Space {
         Ok(())
     }
 
-    /// Keeps a fault out of the runs with these settings and so many nodes.
+    /// Keeps a fault out of the runs that have these settings and at least `nodes_min` nodes.
     pub(super) fn exclude(&mut self, part: &LeftOut, settings: &BTreeSet<String>, nodes_min: u16) {
         let settings =
             FaultsAndSettings { settings: settings.clone(), ..FaultsAndSettings::default() };
         self.exclusions.push(Exclusion { part: part.clone(), settings, nodes_min });
     }
 
-    /// The kinds of fault that a run with this world and these settings may have.
+    /// The kinds of fault that a run with the execution mode and the settings of `spec` may have.
     pub(super) fn faults_of_run(&self, spec: &RunSpec) -> Vec<&'static str> {
         let mut kinds = self.faults(spec.world);
         kinds.retain(|kind| spec.is_simulated() || !self.only_simulated.contains(kind));
@@ -260,7 +260,7 @@ impl Space {
         kinds
     }
 
-    /// Gives all runs so many nodes, or else a number that the adapter file accepts.
+    /// Gives all runs the `preferred` number of nodes, or else a number that the adapter file accepts.
     fn choose_nodes(&mut self, preferred: u16) {
         for nodes in [preferred].into_iter().chain(OTHER_NODES) {
             self.options.insert("nodes".to_owned(), vec![nodes.to_string()]);
@@ -271,7 +271,7 @@ impl Space {
         self.options.insert("nodes".to_owned(), vec![preferred.to_string()]);
     }
 
-    /// The kinds of fault in a world. A `[[fault]]` may be written for the real one.
+    /// The kinds of fault for an execution mode. A `[[fault]]` may be written for real runs only.
     pub(super) fn faults(&self, world: World) -> Vec<&'static str> {
         let has_commands = world == World::Real
             || self.adapter_file.own_faults().iter().any(OwnFault::is_drawn_simulated);
@@ -323,17 +323,17 @@ impl Space {
         self.options.contains_key(option)
     }
 
-    /// The long names of the options for which it has values.
+    /// The long names of the options for which the adapter file has values.
     pub(super) fn described_options(&self) -> impl Iterator<Item = &str> {
         self.options.keys().map(String::as_str)
     }
 
-    /// The time limits that it has; none if the search draws them.
+    /// The fixed time limits for runs. Empty if the search chooses them.
     pub(super) fn time_limits(&self) -> impl Iterator<Item = Duration> {
         self.options.get(TIME_LIMIT).into_iter().flatten().filter_map(|text| duration(text).ok())
     }
 
-    /// Whether a trial has a time limit that a new one could have.
+    /// Whether the current options allow the time limit of `trial`, which may come from an earlier search.
     pub(super) fn allows_time_limit(&self, trial: &GeneratedCase) -> bool {
         !self.names(TIME_LIMIT) || self.time_limits().any(|limit| limit == trial.spec.time_limit)
     }
@@ -358,7 +358,7 @@ impl Space {
         self.adapter_file.fixed_nodes().unwrap_or(spec.nodes)
     }
 
-    /// Whether an earlier trial is still possible. The adapter file may have changed since.
+    /// Whether an earlier test case is still allowed. The adapter file may have changed since.
     pub(super) fn allows(&self, trial: &GeneratedCase) -> bool {
         let parts: Vec<&str> = combined::parts(&trial.spec.workload).collect();
         parts.iter().all(|part| self.workloads.contains(part))
@@ -430,7 +430,7 @@ fn faults(
     Ok(kinds.into_iter().partition(|kind| !omitted.contains(kind)))
 }
 
-/// Refuses values that a run does not take.
+/// Fails if an option has a value that a run would reject.
 fn check_options(options: &BTreeMap<String, Vec<String>>) -> Result<(), BadUsage> {
     for (name, values) in options {
         for value in values {

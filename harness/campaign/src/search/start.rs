@@ -208,8 +208,8 @@ fn divide_time(budget: Duration, after: Duration, setup: Duration) -> (Duration,
     (search, left.max(search + after))
 }
 
-/// Narrows the choices as the entries ask, and begins the report on each entry. Returns the positions of
-/// the entries that can hold for a run of this search.
+/// Narrows the choices as the accepted entries ask, and begins the report on each entry. Returns the positions of the
+/// entries that can apply to a run of this search.
 fn leave_out_triggers(
     accepted: &Accepted,
     space: &mut Space,
@@ -262,7 +262,8 @@ fn leave_out_triggers(
     Ok(applying)
 }
 
-/// False for a name that no workload declares. A workload may still make such an operation now and then.
+/// Whether `part` has a known name. False for a name that no workload declares, although a workload may still issue
+/// such an operation now and then.
 fn is_known(part: &LeftOut, space: &Space) -> bool {
     let mut workloads = workloads::registry::all().chain(space.adapter_file.offered_workloads());
     match part {
@@ -356,7 +357,7 @@ fn continued(folder: &Path, spec: &HuntSpec) -> Result<(Subject, State), BadUsag
     Ok((subject, state))
 }
 
-/// The one path of a file, whichever way leads to it.
+/// The canonical path of a file, which is the same for all paths that lead to it.
 fn canonical(path: &Path) -> PathBuf {
     std::fs::canonicalize(path).unwrap_or_else(|_| path.to_owned())
 }

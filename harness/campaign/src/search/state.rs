@@ -18,11 +18,11 @@ use crate::stored::findings::{CampaignJson, FindingJson};
 
 pub(super) const FILE: &str = "hunt.json";
 pub(super) const FINDINGS: &str = "findings.json";
-/// The functions that simulated runs need not watch.
+/// The name of the file with the functions that simulated runs need not watch.
 pub(super) const SKIPPED: &str = "ordinary-functions.json";
 /// Version of the file.
 const FORMAT: u32 = 1;
-/// Parts of the time for which new behaviours are counted.
+/// Number of time buckets in which new coverage states are counted.
 const PARTS: usize = 10;
 
 /// The state of a search.
@@ -55,13 +55,13 @@ pub struct State {
     /// Number of simulated clusters.
     #[serde(rename = "simulated")]
     pub(super) explored: u64,
-    /// For each run with new behaviours: its time in the search, and their number.
+    /// For each run that reached new coverage states: its time in the search, and the number of those states.
     pub(super) novelties: Vec<(f64, usize)>,
 
     pub(super) corpus: Corpus,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) origin: Option<Origin>,
-    /// The kinds of fault and the workloads from which it draws.
+    /// The kinds of fault, and (below) the workloads, from which the search chooses.
     #[serde(default)]
     pub(super) faults: Vec<String>,
     #[serde(default)]
@@ -73,9 +73,9 @@ pub struct State {
 /// The search from which this one started.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Origin {
-    /// The name of its folder, among the searches in a folder of results.
+    /// The name of the earlier search's folder, among the searches in a folder of results.
     pub(super) name: String,
-    /// Number of simulated clusters in it and in its own origins.
+    /// Number of simulated clusters in that search and in all searches before it.
     #[serde(rename = "simulated")]
     explored: u64,
     pub(super) findings: Vec<FindingJson>,
@@ -120,7 +120,7 @@ impl State {
             && self.settings == other.settings
     }
 
-    /// Number of simulated clusters, with those of earlier searches.
+    /// Number of simulated clusters, including those of earlier searches.
     pub(super) fn explored_ever(&self) -> u64 {
         self.explored + self.origin.as_ref().map_or(0, |origin| origin.explored)
     }
@@ -133,7 +133,7 @@ impl State {
         self.corpus.coverage.gaps(&faults, &workloads)
     }
 
-    /// The findings of the origin.
+    /// The findings of the earlier search from which this search started.
     pub(super) fn inherited_findings(&self) -> &[FindingJson] {
         self.origin.as_ref().map_or(&[], |origin| &origin.findings)
     }
@@ -227,7 +227,7 @@ impl State {
         self.novelties.iter().filter(|(_, new)| *new > 0).map(|(time, _)| *time).reduce(f64::max)
     }
 
-    /// The number of new behaviours in each part of the time.
+    /// The number of new coverage states in each time bucket.
     pub(super) fn curve(&self) -> [usize; PARTS] {
         let mut parts = [0; PARTS];
         for (time, new) in &self.novelties {
@@ -236,7 +236,8 @@ impl State {
         parts
     }
 
-    /// Such as `40 in 5 min, of which 1 inconclusive and 0 could not be started; 900 simulated clusters`.
+    /// The work done as text, such as `40 in 5 min, of which 1 inconclusive and 0 could not be started; 900 simulated
+    /// clusters`.
     pub(super) fn effort(&self, counts: &RunCounts) -> String {
         let time = words::duration((self.campaign.seconds * 1e9) as u64);
         let [runs, unknown, failed] =

@@ -1,4 +1,4 @@
-//! The live line of a search.
+//! The live status line of a search.
 
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
@@ -11,14 +11,14 @@ use runner::run::process::relative_paths;
 use super::state::State;
 use crate::evaluation::Evaluation;
 
-/// Interval of the lines if stderr is not a terminal.
+/// The interval between status lines if stderr is not a terminal.
 const PLAIN_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Shows the progress on stderr.
 pub(super) struct Status {
     began: Instant,
     budget: Duration,
-    /// The time of the last plain line; none on a terminal.
+    /// When the last status line was printed. `None` on a terminal.
     plain: Option<Instant>,
 }
 
@@ -27,7 +27,7 @@ impl Status {
         Status { began, budget, plain: (!std::io::stderr().is_terminal()).then_some(began) }
     }
 
-    /// Such as `40 s of 10 min | 52 runs | functions: 4,100 of 25,427 reached | 1 finding`.
+    /// Shows a status line such as `40 s of 10 min | 52 runs | functions: 4,100 of 25,427 reached | 1 finding`.
     pub(super) fn show(&mut self, state: &State, evaluation: &Evaluation) {
         let line = || {
             let [used, budget] = [self.began.elapsed(), self.budget]

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use super::switches::{Kind, Switch, Switches};
 use crate::executor::maps::join_maps;
 
-/// Most failures that are remembered. A system may crash with other words each time.
+/// Maximum number of failures that are remembered. A system may crash with a different message each time.
 const FAILURES_MAX: usize = 200;
 /// Maximum number of triggers that are avoided beside the first trigger of a failure.
 const FURTHER_TRIGGERS_MAX: usize = 2;
@@ -38,7 +38,7 @@ struct Known {
     /// The prime suspects of the runs that had the failure without the first prime suspects.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     further_triggers: Vec<Switches>,
-    /// Number of runs with the failure, and of the runs that had all suspects without it.
+    /// Number of runs with the failure, and (below) of runs that had all suspected switches and passed.
     failed: u32,
     passed: u32,
     #[serde(default)]
@@ -60,9 +60,9 @@ pub(super) struct Seen {
 }
 
 impl Seen {
-    /// The prime suspects are the optional operations that its counterexample has `shown`. Otherwise they are
-    /// a power loss and its options under the harsh disk model, where one lost folder causes many failures.
-    /// A failed recovery takes long, so a broken disk is its prime suspect at once.
+    /// Picks the prime suspects: the optional operations that the counterexample has `shown`, or else a power loss with
+    /// its options under the harsh disk model, where one lost folder causes many failures. A failed recovery takes
+    /// long, so for it a broken disk is the prime suspect at once.
     pub(super) fn new(signature: Signature, shown: Switches, had: &Switches) -> Seen {
         let mut of_disks = Switches::from([
             Kind::Class.named(FaultClass::PowerLoss.words()),
@@ -88,7 +88,7 @@ impl Seen {
         self
     }
 
-    /// A documented failure that leaves its run valid. Its entry asks for these faults.
+    /// A documented failure that leaves its run valid. `faults` are the faults that its entry requires.
     pub(super) fn tolerated(signature: Signature, faults: &BTreeSet<FaultClass>) -> Seen {
         let prime_suspects = faults.iter().copied().filter_map(Switch::of_class).collect();
         Seen { signature, prime_suspects, is_tolerated: true }
@@ -100,7 +100,7 @@ impl Seen {
     }
 }
 
-/// By the texts of the failures.
+/// The known failures that later runs should avoid, by the text of each failure.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Steering(BTreeMap<String, Known>);
 
@@ -146,8 +146,8 @@ impl Steering {
         });
     }
 
-    /// The sets of suspects that the next run should not have as a whole. A failure that is rare even
-    /// with all its suspects costs little, and is seldom avoided.
+    /// The sets of suspected switches that the next run should not have in full. A failure that is rare even with all
+    /// its suspects costs little, and is seldom avoided.
     pub(super) fn avoided(&self, rng: &mut ChaCha8Rng) -> Vec<&Switches> {
         let is_avoided = |known: &&Known| {
             let recurrence =

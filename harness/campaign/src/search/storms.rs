@@ -1,4 +1,4 @@
-//! The share of a search that goes to storms, and the options of such a run. Pure.
+//! Decides how much of a search goes to election storms, and the options of such runs. Pure.
 
 use std::time::Duration;
 
@@ -8,18 +8,18 @@ use runner::run::watchers::role_watch;
 use super::measured::Measured;
 use super::space::Space;
 
-/// Storms come first for so much CPU time, because they find the common mistakes soonest. Then they
-/// get one of so many parts of it.
+/// Election storms run first, for this much CPU time, because they find the common mistakes soonest. After that they
+/// get the total CPU time divided by `PARTS`.
 const FIRST: Duration = Duration::from_secs(30);
 const PARTS: u32 = 8;
-/// The length of a run in failovers, and its limit.
+/// The length of an election storm run, in failovers, and (below) its upper limit.
 const FAILOVERS: u32 = 50;
 const LENGTH_MAX: Duration = Duration::from_secs(16);
-/// With a slower failover, a single storm takes minutes.
+/// The slowest failover with which election storms are run. With a slower one, a single storm takes minutes.
 const FAILOVER_MAX: Duration = Duration::from_secs(10);
-/// Samples of the roles in one failover, so that faults and clients reach a new leader at its first steps.
+/// Number of role samples per failover time, so that faults and clients reach a new leader early in its term.
 const SAMPLES: u32 = 6;
-/// Clients wait for so many failovers, and at least for so many ordinary operations.
+/// The operation timeout in failovers, and (below) its minimum as a multiple of the usual latency.
 const TIMEOUT_FAILOVERS: u32 = 3;
 const TIMEOUT_OPERATIONS: f64 = 20.0;
 
@@ -27,7 +27,7 @@ const TIMEOUT_OPERATIONS: f64 = 20.0;
 pub(super) struct Storms {
     cpu: Duration,
     cpu_of_all_runs: Duration,
-    /// Whether a cluster did not start with more nodes than the other runs have.
+    /// Whether a cluster failed to start with more nodes than the other runs have.
     pub(super) needs_few_nodes: bool,
 }
 
@@ -47,7 +47,7 @@ pub(super) fn length(failover: Duration) -> Duration {
     (failover * FAILOVERS).min(LENGTH_MAX)
 }
 
-/// Lets the clients and the samples of the roles keep up with the elections.
+/// Sets the client timeout and the role sampling interval, so that both keep up with the elections.
 pub(super) fn set_times(spec: &mut RunSpec, space: &Space, measured: &Measured) {
     let Some(failover) = measured.timed_failover() else { return };
     let whole = |time: Duration| Duration::from_millis(time.as_millis() as u64);

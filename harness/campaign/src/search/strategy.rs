@@ -1,5 +1,5 @@
-//! Hands out the runs of a search: chooses the world of each run, has it drawn (`draw`), and remembers
-//! it until it ends.
+//! Hands out the runs of a search: chooses the execution mode of each run, generates it (`draw`), and tracks it until
+//! it ends.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -23,15 +23,15 @@ use crate::outcome::{GeneratedCase, RunPurpose};
 use crate::scheduling::{DueRepetition, PlannedRun, RequiredFaults, RunPlan};
 use crate::stored::findings::FindingJson;
 
-/// The functions of the first simulated runs are watched, and then those of one in so many. That costs
-/// half as much again as the run, and few functions are new after the first runs.
+/// Function coverage is recorded for this many first simulated runs, and then for one in `WATCHED_EVERY`. It adds 50 %
+/// to the cost of a run, and few functions are new after the first runs.
 const WATCHED_FIRST: u32 = 3;
 const WATCHED_EVERY: u64 = 8;
-/// One of so many of those is watched from the start of its cluster.
+/// One in this many of the runs with function coverage records it from the start of the cluster.
 const WATCHED_FROM_START: u32 = 32;
 /// The shortest real run that has room for an episode.
 const REAL_RUN_MIN: Duration = Duration::from_secs(6);
-/// The simulation is given up after so many failed runs in a row, or if the first one fails.
+/// A search stops using simulated runs after this many have failed in a row, or if the first one fails.
 const SIMULATED_FAILURES_MAX: u32 = 3;
 
 /// A run that was started.
@@ -40,14 +40,14 @@ pub struct Started {
     pub trial: GeneratedCase,
     pub chain: Chain,
     pub(super) switches: Switches,
-    /// Whether its purpose has dictated its settings, load and faults.
+    /// Whether the run's purpose has dictated its settings, load and faults, so that they were not chosen freely.
     pub(super) is_aimed: bool,
 
     pub(super) watches_functions: bool,
 }
 
 impl Started {
-    /// The switches that count for pairs. Dictated switches would push the other runs to unusual choices.
+    /// The switches that count for pairwise coverage. Dictated switches would push the other runs to unusual choices.
     pub(super) fn chosen(&self) -> Switches {
         let is_dictated =
             |kind: Kind| self.is_aimed && matches!(kind, Kind::Setting | Kind::Load | Kind::Fault);
@@ -68,7 +68,7 @@ pub(super) struct Search {
     started: BTreeMap<String, Started>,
     /// The file with the functions that simulated runs need not watch.
     pub(super) skipped: Option<PathBuf>,
-    /// All runs on the machine, with experiments and repetitions.
+    /// All runs on the machine, including experiments and repetitions.
     occupancy: Occupancy,
     latest_real_start: Instant,
     /// Number of simulated runs in a row that may still fail.
@@ -88,7 +88,7 @@ impl Search {
         }
     }
 
-    /// Notes that a run takes its place on the machine.
+    /// Records that `job` occupies a job slot on the machine.
     pub(super) fn occupy(&mut self, job: &Job) {
         self.usage(job).running += 1;
         if !job.spec.is_simulated() {
@@ -110,7 +110,7 @@ impl Search {
         }
     }
 
-    /// The world that has room for a run that ends within `time_left`.
+    /// The execution mode that has a free job slot for a run that ends within `time_left`.
     pub(super) fn free_world(&self, corpus: &Corpus, time_left: Duration) -> Option<World> {
         let shortest = self.plan.space.time_limits().min().unwrap_or(REAL_RUN_MIN);
         let has_real_time = time_left >= OVERHEAD.max(corpus.measured.start() * 2) + shortest;
@@ -177,7 +177,7 @@ impl Search {
         Some(self.start(corpus, started, rng.random_range(0..SEED_LIMIT)))
     }
 
-    /// The next run in this world.
+    /// The next run in the execution mode `world`.
     pub(super) fn next(&mut self, corpus: &mut Corpus, world: World, time_left: Duration) -> Job {
         let rng = &mut self.next_stream(corpus);
         let seed = rng.random_range(0..SEED_LIMIT);
@@ -207,7 +207,8 @@ impl Search {
         self.start(corpus, started, seed)
     }
 
-    /// Each trial has its own random numbers, so that a continued search does not repeat its first runs.
+    /// The random number generator for the next test case. Each has its own, so that a continued search does not repeat
+    /// its first runs.
     fn next_stream(&self, corpus: &mut Corpus) -> ChaCha8Rng {
         corpus.trials += 1;
         let mut rng = ChaCha8Rng::seed_from_u64(self.plan.seed);

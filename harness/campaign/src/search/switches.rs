@@ -16,20 +16,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::executor::maps::join_maps;
 
-/// A switch that was in so many runs and never acted is probably not supported by the system.
+/// A switch that never took effect in this many runs is probably not supported by the system.
 const IDLE_RUNS_MAX: u32 = 3;
 
-/// The kinds of switch. A run loses least if it leaves out a switch of an early kind.
+/// The kinds of switch, ordered by how much a run loses if it leaves one out, least first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Kind {
-    /// Such as `registers/cas`.
+    /// An operation of a workload, such as `registers/cas`.
     Operation,
     /// A setting or an option, such as `sync=always` or `--nodes=3`.
     Setting,
     /// A light or a heavy load.
     Load,
-    /// Such as `kill` or `command vacuum`.
+    /// A fault, such as `kill` or `command vacuum`.
     Fault,
     Workload,
     /// All workloads that use one feature of a system, such as `leases`.
@@ -38,7 +38,7 @@ pub(super) enum Kind {
     Class,
 }
 
-/// Its text is such as `fault:kill`.
+/// A feature that a test case has or lacks, such as an operation, a setting or a fault. Written like `fault:kill`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub(super) struct Switch {
@@ -53,14 +53,14 @@ impl Kind {
         Switch { kind: self, name: name.into() }
     }
 
-    /// The other kinds only sum up switches of these kinds.
+    /// Whether switches of this kind count for pairwise coverage. The other kinds only group such switches.
     fn forms_pairs(self) -> bool {
         self <= Kind::Fault
     }
 }
 
 impl Switch {
-    /// Nearly every fault is an outage, so that class is no switch.
+    /// The switch for a class of faults. `None` for outages, because nearly every fault is one.
     pub(super) fn of_class(class: FaultClass) -> Option<Switch> {
         (class != FaultClass::Outage).then(|| Kind::Class.named(class.words()))
     }
@@ -81,7 +81,7 @@ impl TryFrom<String> for Switch {
     }
 }
 
-/// The number of runs with each pair, under its lesser switch. A switch is paired with itself too.
+/// The number of runs with each pair of switches, stored under the lesser switch. A switch is paired with itself too.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Counts(BTreeMap<Switch, BTreeMap<Switch, u32>>);
 
@@ -108,7 +108,7 @@ impl Counts {
     }
 }
 
-/// The pairs of all runs so far.
+/// Pairwise coverage: the pairs of switches in all runs so far.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Pairs {
     planned: Counts,
@@ -116,7 +116,7 @@ pub(super) struct Pairs {
 }
 
 impl Pairs {
-    /// Counts a run when it starts, so that the runs beside it get other switches.
+    /// Counts a run when it starts, so that concurrent runs get other switches.
     pub(super) fn add_planned(&mut self, switches: &Switches) {
         self.planned.add(switches);
     }
@@ -138,20 +138,20 @@ impl Pairs {
         self.acted.get(switch, switch) == 0 && self.planned.get(switch, switch) >= IDLE_RUNS_MAX
     }
 
-    /// The turns that a pair has had. A run in which it did not act is half a turn, and more than a
-    /// turn if the first switch has never acted.
+    /// How often a pair has been tried. A run in which it took no effect counts half, or more than once if the first
+    /// switch has never taken effect.
     fn turns(&self, one: &Switch, other: &Switch) -> f64 {
         let runs = f64::from(self.planned.get(one, other) + self.acted.get(one, other));
         if self.is_idle(one) { runs * 2.0 } else { runs / 2.0 }
     }
 }
 
-/// A switch that a run can have, and the value that stands behind it.
+/// A candidate for a random choice: a switch that a run can have, and the value for which it stands.
 #[derive(Debug, Clone)]
 pub(super) struct Offer<T> {
     pub(super) value: T,
     pub(super) switch: Switch,
-    /// In a long search, offers get their turns in proportion to their weights.
+    /// In a long search, offers are chosen in proportion to their weights.
     pub(super) weight: f64,
 }
 
@@ -163,7 +163,7 @@ pub(super) struct Chooser<'a> {
 }
 
 impl Chooser<'_> {
-    /// Draws an offer. An offer that is left out is drawn only if all are left out.
+    /// Picks a random offer. An offer that is left out is picked only if all are left out.
     pub(super) fn pick<'o, T>(
         &self,
         offers: &'o [Offer<T>],
@@ -177,7 +177,7 @@ impl Chooser<'_> {
         offers.choose_weighted(rng, chance).ok()
     }
 
-    /// Draws an offer, and adds its switch to the run.
+    /// Picks a random offer, and adds its switch to the run.
     pub(super) fn take<T: Clone>(
         &mut self,
         offers: &[Offer<T>],
@@ -192,7 +192,7 @@ impl Chooser<'_> {
         !self.left_out.contains(switch)
     }
 
-    /// It falls with the turns that the switch has had, alone and with each chosen switch.
+    /// A score that falls the more often `switch` has been tried, alone and with each chosen switch.
     pub(super) fn novelty(&self, switch: &Switch, weight: f64) -> f64 {
         let partners = self
             .chosen
@@ -215,7 +215,7 @@ mod tests {
 
     use super::*;
 
-    /// The number of 1,000 runs with these switches that get `kill`, and not `pause`.
+    /// Counts how many of 1,000 runs with these switches choose `kill` over `pause`.
     fn kills(pairs: &Pairs, chosen: &str, left_out: &str) -> usize {
         let offers = ["kill", "pause"].map(|value| Offer {
             value,

@@ -1,4 +1,4 @@
-//! Draws and changes the choices for one run.
+//! Generates and modifies the test case of one run.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,15 +12,15 @@ use runner::scenario::Step;
 use super::space::Space;
 use crate::outcome::GeneratedCase;
 
-/// The options that are drawn for every system. Those of an adapter file take precedence.
+/// The options that are chosen at random for every system. The values of an adapter file take precedence.
 const ALWAYS_DRAWN: [&str; 4] = ["keys", "rate", "time-limit", "world"];
-/// The options that mean nothing to a run with steps.
+/// The options that have no effect on a run with explicit steps.
 const OF_INTERVALS: [&str; 3] = ["fault-order", "faults-at-once", "interval"];
 /// The shortest interval between faults.
 pub(super) const INTERVAL_MIN: Duration = Duration::from_secs(2);
 
 impl GeneratedCase {
-    /// A trial with options that were drawn from this space.
+    /// A test case with options that were chosen from `space`.
     pub(super) fn drawn(spec: RunSpec, space: &Space) -> GeneratedCase {
         GeneratedCase {
             spec,
@@ -32,18 +32,18 @@ impl GeneratedCase {
         }
     }
 
-    /// Its steps, and the step of its `--ending`.
+    /// The steps of the test case, and the step of its `--ending`.
     pub(super) fn all_steps(&self) -> Vec<Step> {
         self.spec.steps.iter().cloned().chain(ending(&self.spec).ok().flatten()).collect()
     }
 
-    /// Its kinds of fault, with those of its steps.
+    /// The kinds of fault of the test case, including those of its steps.
     pub(super) fn kinds(&self) -> BTreeSet<&str> {
         let of_steps = self.spec.steps.iter().map(|step| step.fault.as_str());
         of_steps.chain(self.faults()).collect()
     }
 
-    /// Replaces its drawn faults by episodes with these steps.
+    /// Replaces the randomly chosen faults with episodes that have these steps.
     pub(super) fn set_episodes(&mut self, steps: Vec<Step>) {
         self.set_faults(&[]);
         self.spec.episodes = !steps.is_empty();
@@ -57,14 +57,14 @@ impl GeneratedCase {
         }
     }
 
-    /// Changes its kinds of fault.
+    /// Changes the kinds of fault of the test case.
     pub(super) fn change_faults(&mut self, change: impl FnOnce(&mut Vec<String>)) {
         let mut kinds: Vec<String> = self.faults().into_iter().map(str::to_owned).collect();
         change(&mut kinds);
         self.set_faults(&kinds);
     }
 
-    /// Removes the choices that do not fit to its workload and its number of nodes.
+    /// Removes the choices that do not fit the test case's workload and number of nodes.
     pub(super) fn fit(&mut self, space: &Space) {
         let nodes = space.nodes(&self.spec);
         self.change_faults(|kinds| {

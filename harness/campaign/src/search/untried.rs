@@ -1,4 +1,4 @@
-//! The gaps of a search, in words. A search without findings proves nothing about those. Pure.
+//! Describes what a search has not tested. A search without findings proves nothing about those parts. Pure.
 
 use report::words;
 
@@ -7,10 +7,10 @@ use super::sites::Progress;
 use super::state::State;
 use crate::evaluation::Evaluation;
 
-/// Most names in one sentence; the index has all.
+/// Maximum number of names in one sentence. The index page lists all.
 const NAMES_MAX: usize = 6;
 
-/// A sentence for each kind of gap, and then the longest outage and the changes of the leader.
+/// A sentence for each kind of untested part, and then the longest outage and the number of leader changes.
 pub(super) fn sentences(state: &State, evaluation: &Evaluation, gaps: &[Gap<'_>]) -> Vec<String> {
     let coverage = &state.corpus.coverage;
     let (never, acted): (Vec<&Gap<'_>>, Vec<&Gap<'_>>) =
@@ -72,7 +72,7 @@ pub(super) fn sentences(state: &State, evaluation: &Evaluation, gaps: &[Gap<'_>]
     sentences
 }
 
-/// Such as `faults that never took effect (8): loss, wipe, ...`; none without names.
+/// A list such as `faults that never took effect (8): loss, wipe, ...`. `None` without names.
 fn list(what: &str, names: impl Iterator<Item = String>) -> Option<String> {
     let names: Vec<String> = names.collect();
     // From all over the list, because it is sorted.
@@ -83,7 +83,7 @@ fn list(what: &str, names: impl Iterator<Item = String>) -> Option<String> {
     (!names.is_empty()).then(|| format!("{what} ({count}): {}{more}", shown.join(", ")))
 }
 
-/// None if every injection point has had every fault.
+/// A sentence about the untried injection points. `None` if every injection point has had every fault.
 fn windows(progress: &[Progress]) -> Option<String> {
     if progress.is_empty() {
         return Some("faults at injection points: only simulated runs find such points".to_owned());

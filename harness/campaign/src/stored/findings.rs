@@ -428,7 +428,7 @@ impl FindingJson {
         campaign.journal.runs.extend([example].into_iter().chain(runs).map(Arc::new));
     }
 
-    /// The outcome of one of the finding's runs, without adapter files.
+    /// The outcome of one of the finding's runs, without descriptive texts.
     fn outcome(&self, occurrence: &OccurrenceJson) -> RunOutcome {
         let failure = |signature: &Signature| RunFailure {
             guarantee: self.promise.clone(),

@@ -89,7 +89,7 @@ pub(crate) fn campaign_of_runs(record: &Record, root: &Path) -> Campaign {
     campaign
 }
 
-/// The first releases recorded no evidence, but only an exit code and a summary.
+/// Reconstructs the evidence of a run from the first releases, which recorded only an exit code and a summary.
 fn evidence_of(run: &RunRecord) -> Evidence {
     let inconclusive = |kind, check| Evidence {
         inconclusive: vec![InconclusiveCheck::new(kind, check, run.summary.clone())],

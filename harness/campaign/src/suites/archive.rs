@@ -7,10 +7,10 @@ use report::exit_code::Exit;
 use runner::run::records::own_files;
 
 use super::files::records;
-use super::record::{NightRecord, Record};
+use super::record::{Record, SuiteRunRecord};
 use super::sample_report;
 use crate::comparison::RunGroup;
-use crate::comparison::nights::NightMetrics;
+use crate::comparison::nights::SuiteRunMetrics;
 use crate::evaluation::ItemKind;
 use crate::executor::archive::{ExportedCampaign, Pruned, Retention};
 use crate::executor::exported::copy_pages;
@@ -18,12 +18,12 @@ use crate::executor::file_tree::{copy_file, create_folder, is_below};
 use crate::executor::folder::{CampaignFolder, CampaignFolders, FolderLock, RUNS};
 use crate::executor::run_record::RunRecord;
 
-/// Removes the oldest nights, and the valid runs of all but the newest ones. Folders that the user
-/// has named stay as they are.
+/// Removes the oldest suite runs, and the valid runs of all but the newest ones. Folders that the user has named stay
+/// as they are.
 pub fn prune(nights: &CampaignFolders, retention: &Retention) -> anyhow::Result<Pruned> {
     let mut pruned = Pruned::default();
     let mut left = Vec::new();
-    for NightRecord { name, mut record } in records(nights.all()) {
+    for SuiteRunRecord { name, mut record } in records(nights.all()) {
         let night = nights.campaign(&name);
         if night.is_dated() && record.suite == nights.group() {
             let age = pruned.kept;
@@ -36,7 +36,7 @@ pub fn prune(nights: &CampaignFolders, retention: &Retention) -> anyhow::Result<
                 pruned.runs += remove_valid_runs(&night, &mut record)?;
             }
         }
-        left.push(NightRecord { name, record });
+        left.push(SuiteRunRecord { name, record });
     }
     if pruned.kept > 0 {
         write_all_pages(nights, &left, CampaignFolder::is_dated)?;
@@ -44,7 +44,7 @@ pub fn prune(nights: &CampaignFolders, retention: &Retention) -> anyhow::Result<
     Ok(pruned)
 }
 
-/// Returns their number. A night in which a process works keeps them.
+/// Removes the valid runs of a suite run, and returns their number. Removes none while a process works in its folder.
 fn remove_valid_runs(night: &CampaignFolder, record: &mut Record) -> anyhow::Result<u64> {
     let Ok(_lock) = FolderLock::take(&night.path) else { return Ok(0) };
     let valid = take_valid_folders(record);
@@ -58,15 +58,15 @@ fn remove_valid_runs(night: &CampaignFolder, record: &mut Record) -> anyhow::Res
     Ok(slots.len() as u64)
 }
 
-/// Writes the pages of all nights to `site`, without links to valid runs. Only the newest sample
-/// report is exported. Returns the nights, newest first.
+/// Writes the pages of all suite runs to `site`, without links to valid runs. Only the newest sample report is
+/// exported. Returns the suite runs, newest first.
 pub fn export(
     folder: &CampaignFolders,
     site: &CampaignFolders,
 ) -> anyhow::Result<Vec<ExportedCampaign>> {
     let mut records = records(folder.all());
     let mut has_sample = false;
-    for NightRecord { name, record } in &mut records {
+    for SuiteRunRecord { name, record } in &mut records {
         take_valid_folders(record);
         create_folder(&site.campaign(name).path)?;
         copy_pages(&folder.campaign(name).path, &site.campaign(name).path)?;
@@ -80,7 +80,7 @@ pub fn export(
     write_all_pages(site, &records, |_| true)?;
     Ok(records
         .into_iter()
-        .map(|NightRecord { name, record }| exported(&folder.campaign(&name), &record))
+        .map(|SuiteRunRecord { name, record }| exported(&folder.campaign(&name), &record))
         .collect())
 }
 
@@ -102,8 +102,8 @@ fn exported(night: &CampaignFolder, record: &Record) -> ExportedCampaign {
     }
 }
 
-/// The metrics that the night in this folder has kept. None if it is no night of a suite.
-pub fn metrics_of(folder: &Path) -> Option<NightMetrics> {
+/// The stored metrics of the suite run in this folder. `None` if the folder holds no suite run.
+pub fn metrics_of(folder: &Path) -> Option<SuiteRunMetrics> {
     let record = records([CampaignFolder { path: folder.to_owned() }]).pop()?.record;
     let runs = || record.runs.iter().filter(|run| !run.repetition);
     let mut verdicts = BTreeMap::new();
@@ -115,7 +115,7 @@ pub fn metrics_of(folder: &Path) -> Option<NightMetrics> {
         operations: runs().map(|run| run.operations).sum(),
         notes: BTreeSet::from_iter(record.commit.iter().map(|it| format!("made at commit {it}"))),
     };
-    Some(NightMetrics { runs, cases: record.metrics })
+    Some(SuiteRunMetrics { runs, cases: record.metrics })
 }
 
 fn take_valid_folders(record: &mut Record) -> Vec<String> {
@@ -129,13 +129,13 @@ fn slot_of(run: &str) -> Option<PathBuf> {
     is_below(run).then(|| Path::new(RUNS).join(slot))
 }
 
-/// Oldest first, so that the suite's own page ends up with all nights.
+/// Writes the pages of all suite runs, oldest first, so that the suite's overview page ends up listing all of them.
 fn write_all_pages(
     folder: &CampaignFolders,
-    records: &[NightRecord],
+    records: &[SuiteRunRecord],
     is_written: fn(&CampaignFolder) -> bool,
 ) -> anyhow::Result<()> {
-    for (age, NightRecord { name, record }) in records.iter().enumerate().rev() {
+    for (age, SuiteRunRecord { name, record }) in records.iter().enumerate().rev() {
         let night = folder.campaign(name);
         if is_written(&night) {
             record.write_pages(folder, &night, &records[age + 1..])?;

@@ -23,9 +23,9 @@ pub const BUILT_IN: [BuiltInSuite; 2] = [
     BuiltInSuite { name: "nightly", text: include_str!("nightly.toml") },
 ];
 
-/// Most cases of a suite; more are a mistake in the file.
+/// Maximum number of cases in a suite. More are taken for a mistake in the file.
 const CASES_MAX: usize = 10_000;
-/// Most runs of one round, which are all planned before the first one starts.
+/// Maximum number of runs in one round, because all are planned before the first one starts.
 const RUNS_MAX: usize = 100_000;
 
 /// A suite file that cannot be used.
@@ -73,7 +73,7 @@ pub struct Suite {
 /// One cell of the matrix.
 #[derive(Debug, Clone)]
 pub(super) struct Case {
-    /// The form in which nights store it, and by which they know whether it has changed.
+    /// The form in which suite runs store the case, and by which they detect that it has changed.
     pub(super) record: CaseRecord,
     pub(super) spec: RunSpec,
 }

@@ -1,4 +1,4 @@
-//! The files of a suite's nights.
+//! The files that suite runs write.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ use report::exit_code::Exit;
 use report::files;
 use runner::run::records::own_files::{claim, move_aside};
 
-use super::record::{FORMAT, NightRecord, Record};
+use super::record::{FORMAT, Record, SuiteRunRecord};
 use super::regressions::{Changes, RegressionArgs};
 use super::trends::{self, Named};
 use super::{index, junit, last_good, sample_report};
@@ -51,14 +51,14 @@ impl Record {
         self.runs.push(run);
     }
 
-    /// After the last run: compares the night with its `history`, and writes all its files. `earlier`
-    /// are the nights beside it, which are not its history if it is a shard.
+    /// After the last run: compares the suite run with its `history`, and writes all its files. `earlier` are the suite
+    /// runs in the same parent folder, which are not its history if it is a shard.
     pub(super) fn publish(
         &mut self,
         nights: &CampaignFolders,
         night: &CampaignFolder,
-        earlier: &[NightRecord],
-        history: &[NightRecord],
+        earlier: &[SuiteRunRecord],
+        history: &[SuiteRunRecord],
         options: RegressionArgs,
     ) -> anyhow::Result<Evaluation> {
         self.changes = Changes::of(night.name(), self, history, options);
@@ -77,24 +77,24 @@ impl Record {
         Ok(evaluation)
     }
 
-    /// Writes the trends up to this night, which is the newest.
+    /// Writes the page of trends up to this suite run, which is the newest.
     pub(super) fn write_trends(
         &self,
         nights: &CampaignFolders,
         night: &CampaignFolder,
-        earlier: &[NightRecord],
+        earlier: &[SuiteRunRecord],
     ) -> anyhow::Result<()> {
-        let earlier = earlier.iter().map(|NightRecord { name, record }| Named { name, record });
+        let earlier = earlier.iter().map(|SuiteRunRecord { name, record }| Named { name, record });
         let all = [Named { name: night.name(), record: self }].into_iter().chain(earlier);
         write_page(&nights.path().join(trends::FILE), &trends::render(&self.suite, all))
     }
 
-    /// Writes the page and the JUnit file of this night, which is the newest, and the page of all.
+    /// Writes the page and the JUnit file of this suite run, which is the newest, and the overview of all suite runs.
     pub(super) fn write_pages(
         &self,
         nights: &CampaignFolders,
         night: &CampaignFolder,
-        earlier: &[NightRecord],
+        earlier: &[SuiteRunRecord],
     ) -> anyhow::Result<()> {
         files::write_atomically(
             &claim(night.path.join(INDEX))?,
@@ -122,14 +122,14 @@ fn write_page(path: &Path, page: &str) -> anyhow::Result<()> {
     Ok(files::write_atomically(path, page.as_bytes())?)
 }
 
-/// The records of these nights with the names of their folders, newest first. Unreadable records, and
-/// those of another format, are left out with a warning.
-pub(super) fn records(nights: impl IntoIterator<Item = CampaignFolder>) -> Vec<NightRecord> {
+/// The records of these suite runs with the names of their folders, newest first. Unreadable records, and those of
+/// another format, are left out with a warning.
+pub(super) fn records(nights: impl IntoIterator<Item = CampaignFolder>) -> Vec<SuiteRunRecord> {
     let read = |night: CampaignFolder| {
         let record = night.read_if_present(RECORD, Record::read)?;
-        Some(NightRecord { name: night.name().to_owned(), record })
+        Some(SuiteRunRecord { name: night.name().to_owned(), record })
     };
-    let mut records: Vec<NightRecord> = nights.into_iter().filter_map(read).collect();
+    let mut records: Vec<SuiteRunRecord> = nights.into_iter().filter_map(read).collect();
     records.sort_by(|one, other| other.record.started.cmp(&one.record.started));
     records
 }

@@ -8,7 +8,7 @@ use report::html::verdict_class;
 use report::words;
 
 use super::items::FailingItems;
-use super::record::{NightRecord, Record};
+use super::record::{Record, SuiteRunRecord};
 use super::{coverage, sample_report, trends};
 use crate::evaluation::{Evaluation, Item};
 use crate::executor::key_metrics::KeyMetrics;
@@ -17,7 +17,7 @@ use crate::render::page::{page, report_link, sign};
 
 /// Number of suite runs in the trend.
 const TREND_MAX: usize = 14;
-/// Most rows of a table. `junit.xml` has all runs.
+/// Maximum number of rows in a table. `junit.xml` has all runs.
 const ROWS_MAX: usize = 1_000;
 const COLUMNS_MAX: usize = 100;
 
@@ -41,7 +41,7 @@ pub(super) fn render_suite_runs<'a>(
 
 /// Renders the page. `earlier` are other runs of the suite, newest first, with the names of their
 /// folders.
-pub(super) fn render(record: &Record, earlier: &[NightRecord]) -> String {
+pub(super) fn render(record: &Record, earlier: &[SuiteRunRecord]) -> String {
     let evaluation = record.evaluate();
     let headline = record.headline(&evaluation);
     let started = record.started.replace('T', " ").replace('Z', " UTC");
@@ -91,8 +91,8 @@ fn totals(record: &Record) -> Markup {
     }
 }
 
-/// The key metrics of these runs. Runs of earlier releases show theirs with a star, and only if no
-/// run has today's metrics.
+/// The key metrics of these runs. The metrics of earlier releases are marked with a star, and shown only if no run has
+/// the current metrics.
 fn metric_texts<'a>(runs: impl Iterator<Item = &'a RunRecord> + Clone) -> [Option<String>; 4] {
     if let Some(metrics) = runs.clone().filter_map(|run| run.metrics).reduce(KeyMetrics::join) {
         return metrics.texts();
@@ -234,7 +234,7 @@ fn not_run(record: &Record) -> Markup {
     }
 }
 
-fn trend(record: &Record, earlier: &[NightRecord]) -> Markup {
+fn trend(record: &Record, earlier: &[SuiteRunRecord]) -> Markup {
     let others = earlier
         .iter()
         .take(TREND_MAX)
@@ -343,7 +343,8 @@ mod tests {
         let again = RunRecord { repetition: true, ..broken.clone() };
         let now = record(cases.clone(), vec![broken, again, run(&cases[1], 6, 0)]);
         let before = record(cases.clone(), vec![run(&cases[2], 1, 0)]);
-        let page = render(&now, &[NightRecord { name: "2026-11-21".to_owned(), record: before }]);
+        let page =
+            render(&now, &[SuiteRunRecord { name: "2026-11-21".to_owned(), record: before }]);
         for part in [
             "lost &lt;b&gt;7&lt;/b&gt;",
             "seen in 2 runs",

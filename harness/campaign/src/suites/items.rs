@@ -1,4 +1,4 @@
-//! Finds the failing items in which a run has a part, without a search through all items for each run.
+//! An index from runs to the failing items that involve them, which avoids a scan of all items for each run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,7 +37,7 @@ impl<'a> FailingItems<'a> {
         self.by_case.get(case).into_iter().flatten().copied()
     }
 
-    /// The items in which `run` has a part.
+    /// The items that involve `run`.
     pub(super) fn of_run(&self, run: &RunRecord) -> BTreeSet<usize> {
         let has_part = |position: &usize| match self.all[*position].kind {
             ItemKind::Inconclusive => run.exit() != Exit::Valid && run.remaining.is_empty(),

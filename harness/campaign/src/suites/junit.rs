@@ -1,5 +1,5 @@
-//! `junit.xml` of a whole suite: one test suite for each workload, and one test for each case. The
-//! seeds are in the text of a test, so that its name stays the same from night to night.
+//! `junit.xml` of a whole suite: one test suite for each workload, and one test for each case. The seeds are in the
+//! text of a test, so that its name stays the same between suite runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -58,7 +58,7 @@ pub(super) fn render(record: &Record) -> Result<String, SerializeError> {
     ::report::junit::serialize(report)
 }
 
-/// The test for the case `id`. `items` are the failing items in which its `runs` have a part.
+/// The test for the case `id`. `items` are the failing items that involve its `runs`.
 fn test_of_case(id: &str, runs: &[&RunRecord], items: &[&Item]) -> TestCase {
     let describe = |run: &&RunRecord| {
         let again = if run.repetition { " (again)" } else { "" };

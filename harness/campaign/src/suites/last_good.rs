@@ -1,4 +1,4 @@
-//! `--last-good`: runs each case without faults in turns with the last good version of the system.
+//! `--last-good`: interleaved A/B runs of each fault-free case, against the last good version of the system.
 
 use std::path::{Path, PathBuf};
 
@@ -9,7 +9,7 @@ use runner::usage::BadUsage;
 use serde::{Deserialize, Serialize};
 
 use super::definition::Case;
-use super::record::{CaseRecord, NightRecord, Record};
+use super::record::{CaseRecord, Record, SuiteRunRecord};
 use super::regressions::{Change, Changes, RegressionArgs};
 use super::rounds;
 use crate::comparison::case_metrics::CaseMetrics;
@@ -28,17 +28,17 @@ use crate::scheduling::{RunPlan, note_start};
 const NEW_BASELINE: &str = "if the last good version is the one that fails, run the suite once \
                             with --new-baseline (the input `new-baseline` of the nightly workflow)";
 
-/// The pairs of runs of one case.
+/// The pairs of interleaved A/B runs of one case.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct CaseTurns {
+pub(super) struct CaseAbRuns {
     #[serde(rename = "figures")]
     pub(super) metrics: Turns,
-    /// The reason why they ended early.
+    /// The reason why the pairs ended early, if they did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     problem: Option<String>,
 }
 
-/// The other version of the system.
+/// The last good version of the system, with which the current version is compared.
 pub(super) enum LastGood {
     Programs(PathBuf),
     AdapterFile(PathBuf),
@@ -64,15 +64,16 @@ impl LastGood {
         })
     }
 
-    /// Runs the fault-free cases in turns, one run at a time below the folder `night`, and stores the results
-    /// in `record`. If other cases were clearly slower than in the `history`, the slowest of them takes turns
-    /// too, without its faults. If both versions are equally slow there, the machine explains them all.
+    /// Runs the fault-free cases on both versions alternately, one run at a time below the folder `night`, and stores
+    /// the results in `record`. If other cases were clearly slower than in the `history`, the slowest of them is
+    /// compared too, without its faults. If both versions are equally slow there, the machine explains all these
+    /// slowdowns.
     pub(super) fn compare(
         &self,
         runs: &ChildRuns,
         cases: &[Case],
         record: &mut Record,
-        history: &[NightRecord],
+        history: &[SuiteRunRecord],
         night: &Path,
     ) -> anyhow::Result<()> {
         record.turns.clear();
@@ -107,7 +108,7 @@ impl LastGood {
         case: &Case,
         record: &Record,
         night: &Path,
-    ) -> anyhow::Result<CaseTurns> {
+    ) -> anyhow::Result<CaseAbRuns> {
         // An accepted failure, such as a stale read, does not make the metrics of a run useless.
         let has_passed = |run: &ChildRun| {
             let evidence = run.evidence();
@@ -116,7 +117,7 @@ impl LastGood {
                     && !evidence.failures.is_empty()
                     && record.campaign.accepted.remaining(&evidence).is_empty()
         };
-        let mut turns = CaseTurns::default();
+        let mut turns = CaseAbRuns::default();
         for pair in (0..PAIRS_MAX).take_while(|_| runs.disk.admits_run(night, 0)) {
             let job = rounds::turn(case, record.seed, pair);
             // The runs of the night judge the limits.
@@ -176,8 +177,8 @@ fn reason(run: &ChildRun) -> String {
     run.results.as_ref().map_or_else(|| run.stderr_tail(LINES), |results| results.summary.clone())
 }
 
-/// For each fault-free case of a night, whether the case passed: some run was valid or had only accepted
-/// failures, and no run had another failure. `None` for a case that did not run.
+/// For each fault-free case of a suite run, whether the case passed: some run was valid or had only accepted failures,
+/// and no run had another failure. `None` for a case that did not run.
 pub(super) fn fault_free_cases(record: &Record) -> impl Iterator<Item = Option<bool>> {
     let by_case = record.by_case();
     let has_passed = move |case: &CaseRecord| {
@@ -191,8 +192,8 @@ pub(super) fn fault_free_cases(record: &Record) -> impl Iterator<Item = Option<b
     record.cases.iter().filter(|case| case.is_fault_free()).map(has_passed)
 }
 
-/// Whether later nights may run this night's version as the last good one. A version that fails without
-/// faults would fail all their comparisons, and a slow version would hide its own regression.
+/// Whether later suite runs may use this suite run's version as the last good one. A version that fails without faults
+/// would fail all their comparisons, and a slow version would hide its own regression.
 pub(super) fn can_be_last_good(record: &Record) -> bool {
     let Changes { options, regressions, undecided, .. } = &record.changes;
     // A missing shard or a failed turn may hide a regression.
@@ -207,7 +208,7 @@ pub(super) fn can_be_last_good(record: &Record) -> bool {
         && (is_fast || options.new_baseline)
 }
 
-/// An item for each case whose turns have failed.
+/// An item for each case whose interleaved A/B runs have failed.
 pub(super) fn gaps(record: &Record) -> impl Iterator<Item = Item> {
     let needed = record.turns.iter().filter(|_| !record.changes.options.new_baseline);
     needed.filter_map(|(case, turns)| {
@@ -257,7 +258,7 @@ mod tests {
         assert_eq!(results, [true, true, false, false, false]);
 
         let problem = Some("it failed".to_owned());
-        let turns = [("a".to_owned(), CaseTurns { problem, ..CaseTurns::default() })].into();
+        let turns = [("a".to_owned(), CaseAbRuns { problem, ..CaseAbRuns::default() })].into();
         let merged = Some(Merged { problems: vec!["missing".to_owned()], ..Merged::default() });
         for (mut night, is_new_baseline) in [
             (Record { turns, ..night(&[0]) }, true),

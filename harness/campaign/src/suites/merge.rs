@@ -1,4 +1,4 @@
-//! Joins the shards of a suite to one night. It holds one shard's coverage in memory at a time.
+//! Merges the shards of a suite into one suite run. Holds only one shard's coverage in memory at a time.
 
 use std::collections::BTreeSet;
 
@@ -15,8 +15,8 @@ use crate::executor::folder::{CampaignFolder, CampaignFolders, now};
 use crate::executor::shards::{Merged, MergedCampaign, Part};
 use crate::render::finding_page::FindingPages;
 
-/// Writes the record and the pages of `night`. It gets the files of all runs that were not valid, and of
-/// one valid run of each case.
+/// Writes the record and the pages of the merged suite run `night`, with the files of all runs that were not valid, and
+/// of one valid run of each case.
 pub fn merge(
     parts: &[Part],
     mut merged: Merged,

@@ -1,5 +1,5 @@
-//! Refuses a suite with a name that exists nowhere. Its case would otherwise be skipped as one that
-//! the system cannot have, or be refused only when its turn comes.
+//! Rejects a suite that uses an unknown name. Otherwise the case with that name would be skipped as unsupported by the
+//! system, or be rejected only when it starts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -40,7 +40,7 @@ pub(super) fn check(suite: &Suite, target: Option<&Subject>, out: &Path) -> Resu
     Ok(())
 }
 
-/// The names that are the same for all systems.
+/// Checks the names that are the same for all systems.
 fn check_common(spec: &RunSpec) -> Result<(), BadUsage> {
     parse_faults(&spec.faults).map_err(|error| BadUsage(error.to_string()))?;
     for (name, variant) in split_faults(&spec.faults) {
@@ -60,7 +60,7 @@ fn check_common(spec: &RunSpec) -> Result<(), BadUsage> {
     check_bug(spec.bug.as_deref())
 }
 
-/// The names that one of these adapter files must know, if they are not built in.
+/// Checks the names that must be built in, or defined by one of these adapter files.
 fn check_described(spec: &RunSpec, adapter_files: &[&Adapter]) -> Result<(), BadUsage> {
     let Some(last) = adapter_files.last() else { return Ok(()) };
     for part in runner::run::combined::parts(&spec.workload) {

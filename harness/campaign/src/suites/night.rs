@@ -1,4 +1,4 @@
-//! One night of a suite: from its options to its runs, its record and its pages.
+//! One suite run: from its options to its runs, its record and its pages.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -15,7 +15,7 @@ use runner::usage::{BadUsage, check_bug, duration};
 use super::definition::{self, Case, Suite};
 use super::files::records;
 use super::last_good::LastGood;
-use super::record::{CaseRecord, FORMAT, NightRecord, Record, Skipped};
+use super::record::{CaseRecord, FORMAT, Record, Skipped, SuiteRunRecord};
 use super::regressions::RegressionArgs;
 use super::rounds::{Rounds, failed_seeds};
 use super::source::RunningSuite;
@@ -31,7 +31,7 @@ use crate::executor::pool::cores;
 use crate::executor::shards::{ShardArgs, ShardRecord, ShardRun};
 use crate::scheduling::{Driver, EXPLAINING_MIN, ScenarioTarget};
 
-/// Up to this number of cores, each gets a run. Larger machines are limited by their disk.
+/// Up to this number of cores, there is one concurrent run per core. Larger machines are limited by their disk.
 const SMALL_MACHINE: usize = 8;
 
 /// Options of `suite`.
@@ -85,7 +85,7 @@ pub struct SuiteSpec {
     pub shard: ShardArgs,
 }
 
-/// The cases that one command makes.
+/// The cases that one command runs.
 pub struct Selection {
     suite: Suite,
     skipped: Vec<Skipped>,
@@ -94,19 +94,19 @@ pub struct Selection {
     last_good: Option<LastGood>,
 }
 
-/// A night that has ended.
+/// A suite run that has ended.
 pub struct Ended {
     pub tally: Tally,
     /// The final lines for the terminal.
     pub summary: String,
 }
 
-/// The folder and the record of the night in which a command works.
+/// The folder and the record of the suite run in which a command works.
 struct Open {
     night: CampaignFolder,
     record: Record,
-    /// The other nights beside it, newest first.
-    earlier: Vec<NightRecord>,
+    /// The other suite runs in the same parent folder, newest first.
+    earlier: Vec<SuiteRunRecord>,
     _lock: FolderLock,
 }
 
@@ -144,7 +144,7 @@ impl Selection {
         terminal::listing(&self.suite, &self.skipped)
     }
 
-    /// Makes the runs, and writes their pages. Must be called while the process has one thread.
+    /// Executes the runs, and writes their pages. Must be called while the process has one thread.
     pub fn run(self, spec: &SuiteSpec) -> anyhow::Result<Ended> {
         let Selection { mut suite, mut skipped, shard, last_good } = self;
         let systems = Systems::read(&suite.cases, &spec.out)?;
@@ -320,7 +320,7 @@ fn open(
         return Ok(Open { record: Record::read(&night.path)?, night, earlier, _lock: lock });
     }
     let unfinished = newest.map(|it| &earlier[it]).filter(|it| it.record.finished.is_none());
-    if let Some(NightRecord { name, .. }) = unfinished.filter(|_| !spec.fresh) {
+    if let Some(SuiteRunRecord { name, .. }) = unfinished.filter(|_| !spec.fresh) {
         output::note(&format!(
             "warning: the unfinished suite run {} had other cases, another seed or another version, so it is \
              not continued, and its failures do not count here\n\

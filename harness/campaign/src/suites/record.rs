@@ -9,7 +9,7 @@ use report::words;
 use runner::failure::{Evidence, Signature};
 use serde::{Deserialize, Serialize};
 
-use super::last_good::{self, CaseTurns};
+use super::last_good::{self, CaseAbRuns};
 use super::regressions::Changes;
 use crate::acceptance::EntryReport;
 use crate::comparison::case_metrics::CaseMetrics;
@@ -23,15 +23,15 @@ use crate::render::markdown::JobSummary;
 /// Version of `record.json`.
 pub(super) const FORMAT: u32 = 1;
 
-/// A case, as nights store it.
+/// A case in the form in which suite runs store it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CaseRecord {
     /// Unique name in the suite, which stays the same between its runs.
     pub id: String,
     pub workload: String,
-    /// As on the command line.
+    /// The faults, as on the command line.
     pub faults: String,
-    /// Distinguishes it from other cases with the same workload and faults.
+    /// Distinguishes the case from other cases with the same workload and faults.
     pub variant: String,
     /// All further arguments of a run.
     pub arguments: Vec<String>,
@@ -63,7 +63,7 @@ impl CaseRecord {
         self.faults == "none" && !self.has_option("step") && !self.has_option("scenario")
     }
 
-    /// Whether the suite's file gives it this option.
+    /// Whether the suite's file gives the case this option.
     pub(super) fn has_option(&self, name: &str) -> bool {
         let prefix = format!("--{name}=");
         self.arguments.iter().any(|argument| argument.starts_with(&prefix))
@@ -73,7 +73,7 @@ impl CaseRecord {
 /// The record of a suite.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Record {
-    /// [`FORMAT`].
+    /// The version of the file; see [`FORMAT`].
     pub(super) format: u32,
     pub(super) suite: String,
     pub(super) about: String,
@@ -96,22 +96,22 @@ pub(crate) struct Record {
     /// The sum of the coverage of merged runs, which have none of their own.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) coverage: Vec<CoverageCell>,
-    /// By [`CaseRecord::id`]. Empty in the records of earlier releases.
+    /// The metrics of each case, by [`CaseRecord::id`]. Empty in the records of earlier releases.
     #[serde(default)]
     #[serde(rename = "figures")]
     pub(super) metrics: BTreeMap<String, CaseMetrics>,
-    /// By [`CaseRecord::id`], with `--last-good`.
+    /// With `--last-good`, the interleaved A/B runs of each case, by [`CaseRecord::id`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) turns: BTreeMap<String, CaseTurns>,
+    pub(super) turns: BTreeMap<String, CaseAbRuns>,
     /// The cases that ran on a machine on which the last good version was clearly slower than usual too.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) slowed_by_machine: BTreeSet<String>,
     #[serde(default)]
     pub(super) changes: Changes,
-    /// Whether later nights may use this night's commit with `--last-good`. `.ci/nightly` reads this field.
+    /// Whether later suite runs may use this suite run's commit with `--last-good`. `.ci/nightly` reads this field.
     #[serde(default)]
     pub(super) can_be_last_good: bool,
-    /// The case and the seed of the run whose report the night keeps.
+    /// The case and the seed of the run whose report is kept as a sample.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) sample_report: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -121,10 +121,10 @@ pub(crate) struct Record {
     pub(crate) campaign: Campaign,
 }
 
-/// A case that the system of `--adapter`, or this machine, cannot have.
+/// A case that the system of `--adapter`, or this machine, does not support.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Skipped {
-    /// [`CaseRecord::id`].
+    /// The [`CaseRecord::id`] of the case.
     pub(super) case: String,
     pub(super) reason: String,
 }
@@ -135,8 +135,8 @@ impl std::fmt::Display for Skipped {
     }
 }
 
-/// The record of a night, with the name of its folder.
-pub(super) struct NightRecord {
+/// The record of a suite run, with the name of its folder.
+pub(super) struct SuiteRunRecord {
     pub(super) name: String,
     pub(super) record: Record,
 }
@@ -197,7 +197,7 @@ impl Record {
         parts.join(", ")
     }
 
-    /// Whether it has metrics, and could compare none of them.
+    /// Whether the suite run has metrics, but no baseline for any of them.
     pub(super) fn lacks_baseline(&self) -> bool {
         self.finished.is_some()
             && !self.metrics.is_empty()
@@ -205,7 +205,7 @@ impl Record {
             && !self.changes.options.new_baseline
     }
 
-    /// `summary.md` of the night in this folder.
+    /// `summary.md` of the suite run in this folder.
     pub(super) fn summary(&self, evaluation: &Evaluation, folder: &Path) -> JobSummary {
         let title = format!("Suite {}: {}", self.suite, self.headline(evaluation));
         let metrics = words::counted(self.changes.compared as u64, "metric");
@@ -242,7 +242,7 @@ impl Record {
         }
     }
 
-    /// The name of the night with its commits.
+    /// The name of the suite run, with its commits.
     pub(super) fn label(&self, name: &str) -> String {
         match &self.commit {
             Some(commit) => format!("{name} (commit {commit}, Breakwater {})", self.version),

@@ -9,7 +9,7 @@ use report::exit_code::Exit;
 use report::words;
 use serde::{Deserialize, Serialize};
 
-use super::record::{NightRecord, Record};
+use super::record::{Record, SuiteRunRecord};
 use super::{last_good, trends};
 use crate::comparison::case_metrics::CaseMetrics;
 use crate::comparison::nights::decisive_metrics;
@@ -18,7 +18,7 @@ use crate::comparison::series::{Kind, NOT_SERVED, Series};
 use crate::comparison::turns::Pairs;
 use crate::evaluation::{FailureAge, Item, ItemKind, Novelty};
 
-/// Most nights in a baseline.
+/// Maximum number of suite runs in a baseline.
 const BASELINE_NIGHTS: usize = 7;
 /// Longest value of an option in a line, in characters.
 const VALUE_LENGTH_MAX: usize = 80;
@@ -41,7 +41,7 @@ pub struct RegressionArgs {
     pub(crate) new_baseline: bool,
 }
 
-/// The result of comparing a night with earlier nights.
+/// The result of comparing the metrics of a suite run with those of earlier suite runs.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Changes {
     #[serde(flatten)]
@@ -54,7 +54,7 @@ pub(super) struct Changes {
     pub(super) undecided: Vec<Change>,
     /// A line for each smaller change that the machine or the seed may have caused.
     pub(super) uncertain: Vec<String>,
-    /// A line for each regression that has ended with this night.
+    /// A line for each regression that has ended with this suite run.
     pub(super) ended: Vec<String>,
 }
 
@@ -66,18 +66,18 @@ pub(super) struct Change {
     pub(super) metric: String,
     baseline: Series,
     now: Series,
-    /// As in the [`Conditions`] of the first night with the change.
+    /// As in the [`Conditions`] of the first suite run with the change.
     runs_with_other_seeds: Option<usize>,
-    /// The first night with the change, and its commit.
+    /// The first suite run with the change, and its commit.
     since: String,
-    /// The newest night of the baseline, and its commit.
+    /// The newest suite run of the baseline, and its commit.
     last_good: String,
-    /// The inputs that differ between those two nights.
+    /// The inputs that differ between the suite runs `last_good` and `since`.
     inputs: Vec<String>,
-    /// The same nights for the table; empty in the records of earlier releases.
+    /// `last_good` and `since` in the form for the table of results. Empty in the records of earlier releases.
     #[serde(default)]
     age: FailureAge,
-    /// Whether runs in turns with the last good version have shown it. Only they can end it.
+    /// Whether interleaved A/B runs with the last good version have shown the change. Then only such runs can end it.
     #[serde(default)]
     is_from_turns: bool,
 }
@@ -87,7 +87,7 @@ impl Change {
         Change { age: FailureAge { status: Novelty::Ongoing, ..self.age.clone() }, ..self.clone() }
     }
 
-    /// The line about its end.
+    /// The line that reports the end of this regression.
     fn end(&self, now: &Series) -> String {
         format!("{}: {} is {}", self.case, self.metric, now.median_text())
     }
@@ -177,11 +177,11 @@ impl Changes {
         self.regressions.iter().find(|change| change.case == case && change.metric == metric)
     }
 
-    /// Compares the night `name` with the `earlier` nights, which are newest first.
+    /// Compares the suite run `name` with the `earlier` suite runs, which are newest first.
     pub(super) fn of(
         name: &str,
         record: &Record,
-        earlier: &[NightRecord],
+        earlier: &[SuiteRunRecord],
         options: RegressionArgs,
     ) -> Changes {
         let mut changes = Changes { options, ..Changes::default() };
@@ -293,7 +293,7 @@ impl Changes {
         }
     }
 
-    /// Ends a regression of the last night, or carries it on.
+    /// Ends an open regression of the previous suite run, or carries it forward.
     fn follow(&mut self, open: &Change, now: &Series, conditions: Conditions) {
         // A night with fewer runs must not end a regression by its wider margin.
         let conditions =
@@ -316,9 +316,9 @@ impl Changes {
 struct CaseHistory<'a> {
     case: &'a str,
     tonight: &'a CaseMetrics,
-    /// Newest first.
+    /// The case in earlier suite runs, newest first.
     earlier: Vec<EarlierCase<'a>>,
-    /// This night, and the name of its folder.
+    /// The record of this suite run, and (below) the name of its folder.
     record: &'a Record,
     name: &'a str,
 }
@@ -339,7 +339,7 @@ impl CaseHistory<'_> {
         all.iter().find(|it| it.case == self.case && it.metric == metric)
     }
 
-    /// A change that begins with this night.
+    /// A change that begins with this suite run.
     fn change(&self, metric: &str, baseline: &Series, now: &Series) -> Change {
         let last = self.measured(metric).next();
         Change {
@@ -369,16 +369,16 @@ impl CaseHistory<'_> {
 }
 
 struct EarlierCase<'a> {
-    night: &'a NightRecord,
+    night: &'a SuiteRunRecord,
     metrics: &'a CaseMetrics,
 }
 
-/// The finished nights since the baseline began that ran the case in the same world, without another planted
-/// bug, and without a failure in a fault-free case.
+/// The finished suite runs since the baseline began that ran the case in the same execution mode, without another
+/// planted bug, and without a failure in a fault-free case.
 fn comparable<'a>(
     case: &str,
     tonight: &CaseMetrics,
-    earlier: &'a [NightRecord],
+    earlier: &'a [SuiteRunRecord],
 ) -> Vec<EarlierCase<'a>> {
     let is_comparable = |metrics: &&CaseMetrics| {
         let bug = metrics.inputs.text("bug");
@@ -432,8 +432,12 @@ mod tests {
         metrics("sealed", Kind::Failover, ms)
     }
 
-    /// Adds a night as the newest, through the form in which it is stored.
-    fn add(nights: &mut Vec<NightRecord>, metrics: CaseMetrics, options: RegressionArgs) -> Record {
+    /// Adds a suite run as the newest, after a round trip through its stored form.
+    fn add(
+        nights: &mut Vec<SuiteRunRecord>,
+        metrics: CaseMetrics,
+        options: RegressionArgs,
+    ) -> Record {
         let kill = case("register", "kill");
         let mut night = record(vec![kill.clone()], vec![run(&kill, 1, 0)]);
         let name = format!("night-{}", nights.len() + 1);
@@ -441,7 +445,7 @@ mod tests {
         night.metrics.insert(kill.id, metrics);
         night.changes = Changes::of(&name, &night, nights, options);
         let stored = serde_json::to_string(&night).unwrap();
-        nights.insert(0, NightRecord { name, record: serde_json::from_str(&stored).unwrap() });
+        nights.insert(0, SuiteRunRecord { name, record: serde_json::from_str(&stored).unwrap() });
         night
     }
 
@@ -578,7 +582,7 @@ mod tests {
                 night.metrics.insert(case.to_string(), metrics);
             }
             night.changes = Changes::of(&number.to_string(), &night, &nights, FAILING);
-            nights.insert(0, NightRecord { name: number.to_string(), record: night });
+            nights.insert(0, SuiteRunRecord { name: number.to_string(), record: night });
         }
         // A regression is repeated until its metric is back, so the nights of its start count.
         let regressions = nights.iter().flat_map(|night| &night.record.changes.regressions);

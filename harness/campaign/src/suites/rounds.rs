@@ -7,12 +7,12 @@ use report::exit_code::Exit;
 use systems::seed::stream;
 
 use super::definition::Case;
-use super::record::NightRecord;
+use super::record::SuiteRunRecord;
 use crate::executor::jobs::Job;
 use crate::executor::run_record::RunRecord;
 use crate::executor::seeds::{SEED_LIMIT, conclusive_seed};
 
-/// Most characters of a case in the name of a folder, which has at most 255 with the seed and a suffix.
+/// Maximum length of a case's name in a folder name, which is limited to 255 with the seed and a suffix.
 const NAME_MAX: usize = 200;
 /// Seeds are chosen by the fault plan of a run of at most this length, which has room for every fault.
 const PLANNED_MAX: Duration = Duration::from_secs(600);
@@ -32,13 +32,13 @@ fn job(case: &Case, seed: u64) -> Job {
     job
 }
 
-/// The run that both versions of the system make in this pair of turns.
+/// The run that both versions of the system execute in the A/B pair with the number `pair`.
 pub(super) fn turn(case: &Case, seed: u64, pair: usize) -> Job {
     job(case, stream(seed, &format!("turn {pair}")) % SEED_LIMIT)
 }
 
 /// For each case that showed a defect the last time, a run with the same seed.
-pub(super) fn failed_seeds(cases: &[Case], earlier: &[NightRecord]) -> Vec<Job> {
+pub(super) fn failed_seeds(cases: &[Case], earlier: &[SuiteRunRecord]) -> Vec<Job> {
     let nights = Vec::from_iter(earlier.iter().map(|night| night.record.by_case()));
     let retry = |case: &Case| {
         let last = nights.iter().find_map(|night| night.get(case.record.id.as_str()))?;

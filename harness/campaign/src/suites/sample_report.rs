@@ -1,4 +1,4 @@
-//! The report of one valid run, which a night keeps when the files of its valid runs are gone.
+//! The report of one valid run, which a suite run keeps as a sample after its valid runs are deleted.
 
 use report::exit_code::Exit;
 use report::files;
@@ -7,7 +7,7 @@ use runner::run::records::own_files::claim;
 use super::record::Record;
 use crate::executor::folder::CampaignFolder;
 
-/// Its path in the folder of a night.
+/// The path of the sample report in the folder of a suite run.
 pub(super) const FILE: &str = "sample/report.html";
 
 /// Copies the report of the valid run with the most faults, and returns the title of that run.
@@ -21,7 +21,7 @@ pub(super) fn keep(record: &Record, night: &CampaignFolder) -> anyhow::Result<Op
     Ok(Some(format!("{}, seed {}", run.case, run.seed)))
 }
 
-/// The copy has no history or logs beside it, so only links within the page stay links.
+/// Removes all links except those within the page, because the copy has no history or logs beside it.
 fn without_file_links(page: &str) -> String {
     page.replace("<a href=\"", "<a data-file=\"").replace("<a data-file=\"#", "<a href=\"#")
 }

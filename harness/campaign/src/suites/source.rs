@@ -6,7 +6,7 @@ use std::time::Instant;
 use runner::run::combined;
 
 use super::definition::Case;
-use super::record::{NightRecord, Record};
+use super::record::{Record, SuiteRunRecord};
 use super::rounds::Rounds;
 use super::systems::Systems;
 use crate::evaluation::{Campaign, Evaluation};
@@ -40,7 +40,7 @@ pub(super) struct RunningSuite<'a> {
     pub(super) night: &'a CampaignFolder,
     /// The folder that contains `night` and the earlier executions of the suite.
     pub(super) home: &'a CampaignFolders,
-    pub(super) earlier: &'a [NightRecord],
+    pub(super) earlier: &'a [SuiteRunRecord],
     pub(super) shard: Option<&'a ShardRun>,
     pub(super) next_save: Instant,
 }

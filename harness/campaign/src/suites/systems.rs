@@ -21,11 +21,12 @@ use crate::explain::isolate::ExperimentSpace;
 use crate::render::portable_command;
 use crate::scheduling::ControlGroup;
 
-/// By the options `system` and `adapter`.
+/// The systems of a suite, by the options `system` and `adapter`.
 pub(super) struct Systems(BTreeMap<(String, Option<PathBuf>), Subject>);
 
 impl Systems {
-    /// Fails for a faulty adapter file. The runs report a system that this build lacks.
+    /// Reads the systems of `cases`. Fails for a faulty adapter file. A system that this build lacks is left to the
+    /// runs to report.
     pub(super) fn read(cases: &[Case], out: &Path) -> Result<Systems, BadUsage> {
         let mut all = BTreeMap::new();
         for Case { spec, .. } in cases {
@@ -57,7 +58,7 @@ impl Systems {
         self.all().try_fold(file.read()?, |all, it| all.and_documented(&it.adapter_file))
     }
 
-    /// Takes out the cases that the machine cannot make, and notes what it lacks.
+    /// Removes the cases that the machine cannot run, and records what it lacks.
     pub(super) fn fit_to(
         &self,
         machine: &Machine,
@@ -94,7 +95,7 @@ impl Systems {
             .collect()
     }
 
-    /// Experiments use only the faults and the values of settings that the suite has.
+    /// The choices for experiments on each system: only the faults and the values of settings that the suite uses.
     pub(super) fn baselines(&self, cases: &[Case]) -> BTreeMap<&'static str, ExperimentSpace> {
         let baseline = |subject: &Subject| {
             let is_own =

@@ -1,4 +1,4 @@
-//! `check`: judges histories. The exit code is that of the worst one.
+//! `check`: checks histories. The exit code is that of the worst one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
@@ -25,7 +25,7 @@ use crate::judging::{CheckerPanicked, Job, Judged, Spent, judge};
 use crate::promise::{Part, expectations_of_run, parts_of_run};
 use crate::{initial, interrupt, manifest, table, text};
 
-/// Width of an unknown terminal in columns.
+/// The width in columns that is assumed if the terminal's width is unknown.
 const WIDTH: usize = 100;
 
 /// The output of `--json` for one history.
@@ -48,8 +48,7 @@ struct Report<'a> {
     check: &'a Check,
 }
 
-/// Judges all files of the command line, or all histories of a manifest. Pages name the version of
-/// the program.
+/// Checks all files of the command line, or all histories of a manifest. `version` is the program version for pages.
 pub fn check(args: &CheckArgs, version: &str) -> anyhow::Result<Tally> {
     match &args.manifest {
         Some(path) => manifest::check(args, path),
@@ -124,8 +123,8 @@ fn refuse_unknown_kinds<'a>(
     Ok(())
 }
 
-/// The checks of one history. A run is judged by all its expected properties, but options about a
-/// single check apply to the first.
+/// The checks of one history. A run is checked for all its expected properties, but options about a single check apply
+/// to the first.
 fn jobs_of(args: &CheckArgs, file: &Path) -> anyhow::Result<Vec<Job>> {
     let property = args.property.as_deref();
     if let Ok(info) = report::recorded_run::info(file)
@@ -208,7 +207,7 @@ fn job(args: &CheckArgs, file: &Path, model: &str, property: Option<&str>) -> an
     })
 }
 
-/// Judges a history, and prints and counts the result. Returns whether the next one can be judged.
+/// Checks a history, and prints and counts the result. Returns whether the next history can be checked.
 fn judge_and_tell(
     args: &CheckArgs,
     file: &Path,

@@ -16,8 +16,7 @@ use crate::text;
 /// Number of events that are read before the first is written. They decide the unit of the times.
 const FIRST_EVENTS: usize = 10_000;
 
-/// Converts one event at a time. The result is unknown if there is none, or if the reader of the
-/// output does not take all.
+/// Converts one event at a time. The result is unknown if there are no events, or if the output is closed early.
 pub fn convert(args: &ConvertArgs) -> anyhow::Result<Tally> {
     convert_and_tell(args).map_err(text::error)
 }

@@ -18,8 +18,8 @@ use crate::history::Source;
 use crate::spending::Spending;
 use crate::text;
 
-/// Verifies evidence with the history alone. The result is valid if it is a proof, invalid if it is
-/// wrong, and unknown if it proves nothing.
+/// Verifies evidence against the history alone. The result is valid if the evidence is a proof, invalid if it is wrong,
+/// and unknown if it is inconclusive.
 pub fn verify(args: &VerifyArgs) -> anyhow::Result<Tally> {
     verify_and_tell(args).map_err(text::error)
 }

@@ -1,4 +1,4 @@
-//! `watch`: judges a stream of events while it is being written, and prints each violation once.
+//! `watch`: checks a stream of events while it is being written, and prints each violation once.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
@@ -23,16 +23,16 @@ use crate::history::Source;
 use crate::opening::Opening;
 use crate::{initial, interrupt, own, text};
 
-/// Shortest pause between two looks at open operations. After a long look the pause is as long.
+/// Minimum pause between two checks of the open operations. After a slower check, the pause is as long as that check.
 const PAUSE: Duration = Duration::from_millis(250);
-/// The same for registers, where a look covers only the latest operations.
+/// Like `PAUSE`, for registers, where a check covers only the latest operations.
 const PAUSE_OF_REGISTERS: Duration = Duration::from_millis(25);
 /// Time and memory for the check at the end of the stream: the defaults of `check`.
 const LAST_TIME: Duration = Duration::from_secs(60);
 const LAST_BYTES: usize = 2 << 30;
 /// Number of events whose order [`Opening`] examines in any case.
 const EXAMINED: u64 = 10_000;
-/// Most events that wait to be judged; the writer of the stream waits then.
+/// Maximum number of events in the queue for the checker. A full queue blocks the writer of the stream.
 const EVENTS_MAX: usize = 1 << 14;
 
 /// A violation in the output of `--json`.
@@ -75,7 +75,7 @@ impl StepsBack {
         self.latest = own;
     }
 
-    /// The reason why `check` may put the events in another order, if the opening cannot show it.
+    /// A warning if `check` might order the events differently, and the first events could not reveal that.
     fn doubt(&self, order: EventOrder) -> Option<String> {
         let [time, index] = self.first;
         let number = match order {
@@ -90,8 +90,8 @@ impl StepsBack {
     }
 }
 
-/// Judges events until the stream ends. The result is that of `check` for the same history, or
-/// unknown if a part could not be judged.
+/// Checks events until the stream ends. The result is that of `check` for the same history, or unknown if a part could
+/// not be checked.
 pub fn watch(args: &WatchArgs) -> anyhow::Result<Tally> {
     let judge = || judge_stream(args, watcher(args)?, &*interrupt::listen()?);
     judge().map_err(text::error)

@@ -18,9 +18,9 @@ use super::Question;
 use super::overflow::guarded;
 use crate::history::read_text;
 
-/// Most states that an object may have after an operation.
+/// Maximum number of states that an object may have after an operation.
 const STATES_MAX: usize = 10_000;
-/// Most steps of the interpreter for one operation. An endless loop needs no stack.
+/// Maximum number of interpreter steps for one operation. An endless loop would never overflow the stack.
 const STEPS_MAX: u64 = 10_000_000;
 
 /// A compiled filter.

@@ -18,7 +18,7 @@ use serde::Serialize;
 use workloads::checker::transitions::{Call, Transitions};
 use workloads::history::Value;
 
-/// A question to a model, as JSON.
+/// A query to a user-defined model, as JSON.
 #[derive(Serialize)]
 struct Question<'a> {
     state: &'a Value,

@@ -16,7 +16,7 @@ thread_local! {
     static MESSAGE: Cell<Option<*const str>> = const { Cell::new(None) };
 }
 
-/// The handler of Rust, for faults elsewhere.
+/// Rust's own signal handler, for segmentation faults outside the interpreter.
 static PREVIOUS: OnceLock<Option<SigAction>> = OnceLock::new();
 
 /// Runs `work`, which has only safe code. If its stack overflows, the process prints `message` and

@@ -17,9 +17,9 @@ use workloads::history::Value;
 
 use super::Question;
 
-/// Longest time for an answer.
+/// The timeout for an answer of the program.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
-/// Longest answer in bytes.
+/// Maximum length of an answer, in bytes.
 const BYTES_MAX: usize = 16 << 20;
 
 /// A running program.
@@ -67,7 +67,7 @@ impl Program {
 
 /// The reason why the first line of a script cannot start its interpreter.
 fn flaw_of_script(path: &Path) -> Option<String> {
-    /// The kernel reads no more of the line.
+    /// The kernel reads at most this many bytes of a shebang line.
     const LINE_MAX: u64 = 256;
     const MARKED: &[&[u8]] = &[b"\xef\xbb\xbf#!", b"\xff\xfe", b"\xfe\xff", b"#\0!\0", b"\0#\0!"];
     let mut beginning = Vec::new();

@@ -1,4 +1,4 @@
-//! One bench, from start to report.
+//! One benchmark, from start to report.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The disk below both systems: its file system, and the current duration of a sync.
+//! The disk that both systems use: its file system, and the current duration of a sync.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -13,7 +13,7 @@ use serde::Serialize;
 const BLOCK: usize = 4096;
 /// Size of the probe's file in blocks. The writes reuse them, so the size never changes.
 const BLOCKS: u64 = 256;
-/// Most writes of one probe.
+/// Maximum number of writes in one probe.
 const WRITES_MAX: u64 = 500;
 /// Longest duration of one probe, unless a sync hangs.
 const PROBE_LIMIT: Duration = Duration::from_millis(300);

@@ -106,8 +106,7 @@ pub(super) struct Medians {
     pub(super) errors: u64,
 }
 
-/// Store / other system, by operation and number of clients: the medians of the ratios of the
-/// pairs.
+/// The ratio of the store to the other system, by operation and number of clients. Each is the median over the pairs.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub(super) struct Ratios {
     pub(super) throughput: Map<String, Value>,

@@ -131,7 +131,7 @@ impl Kind {
 }
 
 impl Row {
-    /// Each system with its usual client. Beside etcd the store follows once more, with unary
+    /// A row for each system with its usual client. In a comparison with etcd, the store gets a second row, with unary
     /// calls.
     pub(super) fn all(subjects: &[Subject]) -> Vec<Row> {
         let usual = subjects.iter().enumerate().map(|(position, subject)| {

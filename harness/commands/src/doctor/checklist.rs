@@ -13,11 +13,11 @@ use runner::run::nodes::cluster::Cluster;
 use runner::run::process::stop::Stop;
 use workloads::checker::Verdict;
 
-/// Most lines that are shown of a log, or of the output of programs.
+/// Maximum number of lines that are shown of a log, or of the output of programs.
 pub(super) const TAIL_LINES: usize = 10;
-/// Most bytes that are read from the end of the output of programs.
+/// Maximum number of bytes that are read from the end of the output of programs.
 const TAIL_BYTES: u64 = 16 << 10;
-/// Most characters of a line in a failure.
+/// Maximum length of a line in a failure, in characters.
 const LINE_MAX: usize = 400;
 
 const EXIT_HINT: &str = "find out why the nodes exited first; the other errors may follow from that. \

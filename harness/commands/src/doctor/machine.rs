@@ -20,7 +20,7 @@ pub(super) fn table() -> anyhow::Result<String> {
     Ok(format!("{:20}{simulated}\n{}", "simulation", platform::doctor(&machine.capabilities)))
 }
 
-/// Names the worlds and faults that this system cannot have here. Returns whether its nodes can run.
+/// Lists the execution modes and faults that this machine cannot offer the system. Returns whether its nodes can run.
 pub(super) fn check(
     checklist: &Checklist,
     system: &Adapter,

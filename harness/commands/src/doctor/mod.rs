@@ -46,7 +46,7 @@ use self::trial::{Trial, Tried};
 
 /// Name of the folder in the results directory.
 const GROUP: &str = "doctor";
-/// Operations in a second, and the length of the load in the first attempt at a workload.
+/// Operations per second, and (below) the duration of the load in the first attempt at a workload.
 const RATE: f64 = 60.0;
 const LOAD: Duration = Duration::from_secs(1);
 
@@ -111,7 +111,7 @@ impl DoctorArgs {
     }
 }
 
-/// A part that fails counts as a violation. Must be called while the process has one thread.
+/// Runs `doctor`. A part that fails counts as a violation. Must be called while the process has one thread.
 pub fn run(args: &DoctorArgs) -> anyhow::Result<Tally> {
     if args.adapter.is_none() && args.system.is_none() {
         output::result(&machine::table()?);
@@ -182,7 +182,7 @@ fn check_version(
     Ok(())
 }
 
-/// Returns the folder with the logs.
+/// Tries the clusters, and returns the folder with their logs.
 fn try_clusters(
     args: &DoctorArgs,
     adapter_file: &Adapter,
@@ -360,7 +360,7 @@ impl Trials<'_> {
         Ok(())
     }
 
-    /// Also returns whether the run has failed, so that another attempt is pointless.
+    /// Executes one negative control. Also returns whether the run has failed, so that another attempt is pointless.
     fn make_control(&mut self, spec: RunSpec) -> anyhow::Result<(Observed, bool)> {
         let options = ResolvedRun::resolve(spec)?;
         let trial = Trial::new(options, &self.chosen, &self.folder, self.stop.clone())?;

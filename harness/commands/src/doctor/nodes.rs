@@ -1,4 +1,4 @@
-//! Tries the parts that concern single nodes: their digest, restart and shutdown, and own faults.
+//! Tries the parts that concern single nodes: their digest, restart and shutdown, and the adapter file's custom faults.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(8);
 /// The status of a process that does not handle SIGTERM, and of one that was killed.
 const TERMINATED: i32 = 128 + libc::SIGTERM;
 const KILLED: i32 = 128 + libc::SIGKILL;
-/// Time limit of a command of an own fault, as in the fault `command`.
+/// Time limit for the command of a custom fault, as in the fault `command`.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time for the replicas to reach the same position.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -73,7 +73,8 @@ fn compare_replicas(trial: &Trial) -> Result<String, Failure> {
         .hint(hint))
 }
 
-/// A run confirms an upgrade by the versions that the nodes report, or else by their programs.
+/// Checks that an upgrade can be confirmed. A run does that by the versions that the nodes report, or else by their
+/// executables.
 pub(super) fn check_running_version(checklist: &mut Checklist, trial: &Trial) {
     if trial.adapter_file.upgrade_program().is_none() && !trial.adapter_file.has_node_image() {
         return checklist.optional("upgrade");
@@ -148,7 +149,7 @@ fn start_again(trial: &Trial, node: NodeId) -> Result<(), Failure> {
     })
 }
 
-/// Gives each administrative command of the adapter file, and installs and heals each other fault.
+/// Runs each admin command of the adapter file, and injects and heals each of its other custom faults.
 pub(super) fn check_own_faults(checklist: &mut Checklist, trial: &Trial) -> Result<(), Halted> {
     let faults = trial.system.own_faults();
     if faults.is_empty() {

@@ -18,7 +18,7 @@ use super::trial::{Trial, Tried};
 
 const SHAPE_HINT: &str = "docs/reference/histories.md has the value of each operation. `ok` needs `value`: \
     the result, or else the argument. \"3\" is not 3";
-/// Most characters of a value in a message.
+/// Maximum length of a value in a message, in characters.
 const VALUE_MAX: usize = 100;
 /// The checks that other parts of `doctor` report, and the limits, which a short run cannot measure.
 const OF_OTHER_PARTS: [&str; 7] = [AGREEMENT, CLUSTER, CONTROL, CRASH, LIMIT, REPLICAS, TERMS];
@@ -61,7 +61,8 @@ pub(super) fn check_workload(trial: &Trial, tried: &Tried) -> Result<String, Fai
     }
 }
 
-/// Sends a `cas` that must fail. In a short run, every `cas` may rightly succeed.
+/// Whether the system accepts a `cas` that must fail. This sends one, because in a short run every `cas` may rightly
+/// succeed.
 fn ignores_condition(trial: &Trial, events: &[Event]) -> bool {
     const UNUSED: i64 = 1_000_000;
     let last = events.iter().rfind(|event| event.f == "cas" && event.kind == EventKind::Ok);

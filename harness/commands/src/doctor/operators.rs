@@ -1,4 +1,4 @@
-//! Tries each operator command, and confirms its effect by the members and the status.
+//! Tries each admin command, and confirms its effect by the list of members and the status.
 
 use std::time::Duration;
 
@@ -140,7 +140,7 @@ fn list_members(trial: &Trial) -> Result<String, Failure> {
     })
 }
 
-/// Takes the vote of a follower and gives it back, and then replaces it by a node without data.
+/// Demotes a follower and promotes it again, and then replaces it with a node without data.
 fn change_members(checklist: &mut Checklist, trial: &Trial) -> Result<(), Halted> {
     let node = follower(trial).map_err(|failure| checklist.fail("leader", failure))?;
     let control = &trial.control;
@@ -189,7 +189,7 @@ fn restore(trial: &Trial, node: NodeId) -> Result<String, Failure> {
     })
 }
 
-/// Gives the command that fits the node's role until the list of members shows the goal.
+/// Runs the admin command that fits the node's role, until the list of members shows the goal.
 fn change(
     trial: &Trial,
     node: NodeId,

@@ -41,7 +41,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time for a client to open.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
-/// Most characters of a logged error.
+/// Maximum length of a logged error, in characters.
 const ERROR_MAX: usize = 160;
 
 const LISTEN_HINT: &str = "a node must listen on {{ address }}, which is {{ ip }}:{{ port }}. A slow \
@@ -136,7 +136,7 @@ impl Trial {
         self.control.leader().unwrap_or(self.first_served())
     }
 
-    /// The node on which a fault of this class is tried: `usual`, or a server in place of the load.
+    /// The node on which a fault of this class is tried: `usual`, or a server if `usual` is the load generator.
     pub(super) fn target(&self, usual: NodeId, class: Exposure) -> NodeId {
         let is_exposed = |node: &NodeId| {
             self.cluster.service_of(*node).exposures.contains(&class)
@@ -257,12 +257,12 @@ impl Trial {
         })
     }
 
-    /// Whether an error comes from a client that works, and so is about its node.
+    /// Whether an error comes from a working client, so that the node is at fault and not the client.
     fn is_refusal(&self, error: &str) -> bool {
         self.adapter_file.protocol().is_some() || ClientFailure::is_refusal(error)
     }
 
-    /// Says so if a node accepts no connection at the address that clients get.
+    /// An error message if `node` accepts no connection at the address that clients use.
     fn silence(&self, node: NodeId) -> Option<String> {
         let address = self.cluster.address(node);
         let error = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).err()?;
@@ -359,7 +359,7 @@ impl Trial {
         })
     }
 
-    /// Makes the phases of an ordinary run on the started cluster, and checks it. The nodes keep running.
+    /// Executes the phases of an ordinary run on the started cluster, and checks the run. The nodes keep running.
     pub(super) fn run(&self, chosen: &ChosenPlatform) -> anyhow::Result<Tried> {
         let Trial { options, system, cluster, folder, .. } = self;
         let setting = run::Setting { options, chosen, run_folder: folder };
@@ -401,7 +401,7 @@ impl Trial {
         })
     }
 
-    /// The lines of the level of errors in all logs so far, each with its node.
+    /// The error-level lines in all logs so far, each with its node.
     pub(super) fn logged_errors(&self) -> Vec<String> {
         let of_node = |&node: &NodeId| {
             log_lines::all(&self.log(node))

@@ -68,7 +68,7 @@ pub struct PartialSpec {
     pub adapter: Vec<PathBuf>,
 }
 
-/// Makes all runs and writes their table. Must be called while the process has one thread.
+/// Executes all runs and writes their table. Must be called while the process has one thread.
 pub fn run(args: &PartialSpec) -> anyhow::Result<Tally> {
     let own = args.adapter.iter().map(|path| Subject::from_file(path, &args.out));
     let built_in = args.systems.iter().map(|name| Subject::resolve(name, None, &args.out));
@@ -167,7 +167,7 @@ fn effect(
     effect.ok_or_else(|| "the links were not cut".to_owned())
 }
 
-/// The share of a run in the exit code of the command.
+/// The exit code with which a run counts towards that of the command.
 fn share(exit: Exit, has_effect: bool) -> Exit {
     match exit {
         Exit::Valid | Exit::Unknown if has_effect => Exit::Valid,

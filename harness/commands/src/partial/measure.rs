@@ -9,7 +9,7 @@ use report::words;
 use serde::Serialize;
 use workloads::checker::Check;
 
-/// In place of a metric of a cell without any effect.
+/// The placeholder for a metric in a cell whose runs show no effect.
 const NOT_MEASURED: &str = "not measured";
 
 /// The effects of the partition in one run.
@@ -52,8 +52,8 @@ impl Effect {
     }
 }
 
-/// Number of changes of the leader between two times. Of several nodes that believe they lead, the
-/// one with the highest term does.
+/// Number of leader changes between two times. If several nodes believe they lead, the one with the highest term
+/// counts.
 fn leader_changes(samples: &[RoleSample], from: u64, to: u64) -> u64 {
     elections(samples).iter().filter(|time| (from..=to).contains(*time)).count() as u64
 }
@@ -82,7 +82,7 @@ impl Cell {
         format!("{} s ({} to {})", seconds(middle), seconds(least), seconds(most))
     }
 
-    /// The same for the changes of the leader.
+    /// The median number of leader changes, with the lowest and the highest.
     pub(super) fn leader_changes(&self) -> String {
         let changes = self.effects.iter().map(|effect| effect.leader_changes);
         let Some([least, middle, most]) = spread(changes) else { return NOT_MEASURED.to_owned() };

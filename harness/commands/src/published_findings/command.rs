@@ -98,7 +98,7 @@ pub fn run(args: &FindingsSpec) -> anyhow::Result<Tally> {
     Ok(record.tally())
 }
 
-/// The rows for a user's system, moved to it.
+/// The rows that apply to a user's system, changed to run on that system.
 fn rows_on(subject: &Subject, all: Vec<Row>, only: &[String]) -> Result<Vec<Row>, BadUsage> {
     let mut names = [Some(subject.name()), subject.adapter_file.protocol()].into_iter().flatten();
     let like = names.find(|name| all.iter().any(|row| row.system == *name));
@@ -117,7 +117,7 @@ fn rows_on(subject: &Subject, all: Vec<Row>, only: &[String]) -> Result<Vec<Row>
     Ok(all.into_iter().filter(|row| row.is_meant(&only)).map(|row| row.on(subject)).collect())
 }
 
-/// Makes the runs of one row: all of them, or until the anomaly is found.
+/// Executes the runs of one row: all of them, or until the anomaly is found.
 fn make_runs(
     runs: &ChildRuns,
     night: &CampaignFolder,

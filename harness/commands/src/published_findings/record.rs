@@ -18,7 +18,7 @@ pub(super) struct FindingsRecord {
     format: u32,
     /// Start time, UTC, RFC 3339.
     pub(super) started: String,
-    /// End time. None as long as it runs, or if it was stopped.
+    /// End time. `None` while the command runs, or if it was stopped.
     pub(super) finished: Option<String>,
     /// Harness version and git commit.
     pub(super) version: String,
@@ -34,7 +34,7 @@ pub(super) struct RowRecord {
     pub(super) row: Row,
     pub(super) command: String,
     pub(super) status: Status,
-    /// The reason why it was skipped.
+    /// The reason why the row was skipped.
     pub(super) reason: Option<String>,
     pub(super) runs: Vec<RunRecord>,
     /// The outcome of each run.
@@ -48,13 +48,13 @@ pub(super) struct RowRecord {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Status {
-    /// It has not run yet.
+    /// The row has not run yet.
     NotRun,
-    /// It cannot run on this machine.
+    /// The row cannot run on this machine.
     Skipped,
     AsExpected,
     NotAsExpected,
-    /// Its runs neither confirm nor contradict the expectation.
+    /// The row's runs neither confirm nor contradict the expectation.
     Undecided,
 }
 

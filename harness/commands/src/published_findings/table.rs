@@ -47,7 +47,7 @@ pub(super) enum Origin {
 }
 
 impl Origin {
-    /// Text for people.
+    /// The origin as text for display.
     pub(super) fn words(self) -> &'static str {
         match self {
             Origin::Documented => "documented behaviour",
@@ -65,9 +65,9 @@ pub(super) struct Row {
     pub(super) name: String,
     pub(super) system: String,
     pub(super) workload: String,
-    /// As on the command line.
+    /// The faults, as on the command line.
     pub(super) faults: String,
-    /// As on the command line.
+    /// The settings, as on the command line.
     #[serde(default)]
     pub(super) settings: String,
     /// Further options of the run, by their long names.
@@ -93,7 +93,7 @@ pub(super) struct Row {
     /// For a finding: number of runs within which it must be found.
     #[serde(default = "one")]
     pub(super) attempts: u32,
-    /// How often it was found when the row was written, such as `2 of 3`.
+    /// How often the anomaly was found when the row was written, such as `2 of 3`.
     #[serde(default)]
     pub(super) rate: String,
     /// Approximate duration of a run.
@@ -134,7 +134,7 @@ fn parse(text: &str) -> Result<Vec<Row>, TableError> {
 }
 
 impl Row {
-    /// The same row in this world.
+    /// This row with the execution mode `world`.
     pub(super) fn in_world(mut self, world: World) -> Row {
         if world == World::Sealed {
             self.options.insert("world".to_owned(), Value::String(world.to_string()));
@@ -150,7 +150,7 @@ impl Row {
         self
     }
 
-    /// The arguments of its run.
+    /// The command-line arguments of the row's run.
     fn arguments(&self) -> Result<Vec<String>, TableError> {
         let mut words =
             vec![format!("--system={}", self.system), format!("--workload={}", self.workload)];
@@ -166,7 +166,7 @@ impl Row {
         TableError(format!("{}: {reason}", self.name))
     }
 
-    /// Its run, without a seed.
+    /// The options of the row's run, without a seed.
     pub(super) fn spec(&self) -> Result<RunSpec, TableError> {
         RunSpec::from_words(self.arguments()?).map_err(|error| self.error(&error.0))
     }

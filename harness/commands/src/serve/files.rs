@@ -6,7 +6,7 @@ use std::path::{Component, Path, PathBuf};
 /// Largest file that is served.
 const SIZE_MAX: u64 = 512 << 20;
 
-/// The file or folder at an address.
+/// The file or folder at a URL.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Found {
     /// A file, with its content type.
@@ -15,7 +15,7 @@ pub(super) enum Found {
     Folder(Vec<String>),
 }
 
-/// An address without a file that can be served.
+/// The reason why a URL has no file that can be served.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum NotServed {
     /// The file does not exist, or must not be served. Both give the same answer.
@@ -56,7 +56,8 @@ pub(super) fn find(root: &Path, path: &str) -> Result<Found, NotServed> {
     Ok(Found::File(real, content))
 }
 
-/// Other users of this machine can reach the server, and the files that a run has read may be private.
+/// Whether a file name may be served. Other users of this machine can reach the server, and the files that a run has
+/// read may be private.
 fn is_public(name: &str) -> bool {
     !name.starts_with('.') && name != runner::run::records::KEPT_FILES
 }

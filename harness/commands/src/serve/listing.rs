@@ -28,7 +28,7 @@ pub(super) struct Listed {
     pub(super) started: String,
     pub(super) seed: u64,
     pub(super) command: String,
-    /// The results. None if the run was never judged.
+    /// The results. `None` if the run was never checked.
     pub(super) ended: Option<Ended>,
 }
 
@@ -37,7 +37,7 @@ pub(super) struct Listed {
 pub(super) struct Ended {
     pub(super) exit_code: i32,
     pub(super) summary: String,
-    /// Empty for a run of an earlier release, until `report` judges it again.
+    /// The key metrics. Empty for a run of an earlier release, until `report` checks it again.
     pub(super) metrics: KeyMetrics,
 }
 

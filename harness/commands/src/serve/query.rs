@@ -1,6 +1,6 @@
-//! Parses the query of an address: `?q=kill&verdict=invalid&a=RUN&a=RUN`.
+//! Parses the query string of a URL: `?q=kill&verdict=invalid&a=RUN&a=RUN`.
 
-/// Most pairs of name and value in a query; further ones are ignored.
+/// Maximum number of name-value pairs in a query. Further pairs are ignored.
 const PAIRS_MAX: usize = 500;
 
 /// The names and values of a query, in order. A name may occur more than once.
@@ -10,7 +10,7 @@ pub(super) struct Query {
 }
 
 impl Query {
-    /// Parses the part of an address after the question mark.
+    /// Parses the part of a URL after the question mark.
     pub(super) fn parse(text: &str) -> Query {
         let pairs = form_urlencoded::parse(text.as_bytes()).into_owned();
         Query { pairs: pairs.take(PAIRS_MAX).collect() }

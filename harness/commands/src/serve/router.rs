@@ -18,7 +18,7 @@ use super::listing::Listing;
 use super::page;
 use super::query::Query;
 
-/// Most concurrent comparisons, because each reads whole histories.
+/// Maximum number of concurrent comparisons, because each reads whole histories.
 const COMPARISONS_MAX: usize = 1;
 
 struct Served {

@@ -18,7 +18,7 @@ use report::files;
 use runner::usage::BadUsage;
 
 const MARKER: &str = ".breakwater-site";
-/// The first line of a marker.
+/// The first line of the marker file, which lists the files of a site.
 const HEADING: &str = "The command `site` replaces these files:\n";
 
 /// Paths below the folder of a site.
@@ -44,7 +44,7 @@ pub(super) fn clear_draft(draft: &Path) -> anyhow::Result<()> {
     write_marker(draft, &Files::new())
 }
 
-/// The bytes of a draft once it is installed.
+/// The size in bytes that a draft has once it is installed.
 pub(super) fn size(draft: &Path) -> anyhow::Result<u64> {
     let mut files = files_below(draft, usize::MAX)?;
     files.retain(|file| *file != draft.join(MARKER));
@@ -101,7 +101,7 @@ fn relative(files: &[PathBuf], root: &Path) -> Files {
     files.iter().filter_map(|file| Some(file.strip_prefix(root).ok()?.to_owned())).collect()
 }
 
-/// Whether the way to a file of the site has only folders, and no link that leads out of it.
+/// Whether the path to a file of the site has only real folders, and no symbolic link that leads out of the site.
 fn is_reachable(site: &Path, file: &Path) -> bool {
     let mut folders = file.ancestors().skip(1).filter(|folder| !folder.as_os_str().is_empty());
     folders

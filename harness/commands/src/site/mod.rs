@@ -133,8 +133,8 @@ fn export_pages(results: &Path, names: Vec<String>, site: &Path) -> anyhow::Resu
     Ok(groups)
 }
 
-/// The folders of all failed runs, relative to the results: the first run of each failure, newest
-/// night first, and then the further ones.
+/// The folders of all failed runs, relative to the results: the first run of each failure, newest campaign first, and
+/// then the further runs.
 fn runs_by_priority(groups: &[Group]) -> Vec<PathBuf> {
     let mut ranked = Vec::new();
     for group in groups {
@@ -151,7 +151,7 @@ fn runs_by_priority(groups: &[Group]) -> Vec<PathBuf> {
     ranked.into_iter().map(|(_, run)| run).collect()
 }
 
-/// Whether the night of this run has no runs at all, as in a history that keeps only records.
+/// Whether the campaign of this run has no run folders at all, as in an archive that keeps only records.
 fn is_only_recorded(results: &Path, run: &Path) -> bool {
     let night: PathBuf = run.iter().take(2).collect();
     !results.join(night).join(RUNS).exists()

@@ -1,4 +1,4 @@
-//! The start page of a site: every night with its failures.
+//! The start page of a site: every campaign with its failures.
 
 use campaign::executor::archive::ExportedCampaign;
 use campaign::render::page::encode_path;
@@ -8,7 +8,7 @@ use maud::{DOCTYPE, Markup, html};
 use report::html::verdict_class;
 use report::words;
 
-/// Most failures of a night on the start page.
+/// Maximum number of failures per campaign on the start page.
 const FAILURES_MAX: usize = 5;
 
 /// The page in place of a report that is not in the site. `job_url` leads to the CI job that made the run.
@@ -27,14 +27,14 @@ pub(super) fn no_report(job_url: Option<&str>) -> String {
     page.into_string()
 }
 
-/// The nights in one folder of the results, newest first.
+/// The campaigns in one folder of the results, newest first.
 pub(super) struct Group {
     pub(super) name: String,
     pub(super) is_suite: bool,
     pub(super) nights: Vec<ExportedCampaign>,
 }
 
-/// Renders the page of a site that lacks so many failed runs.
+/// Renders the start page. `left_out` is the number of failed runs that the site does not include.
 pub(super) fn index(groups: &[Group], left_out: usize) -> String {
     let body = html! {
         header.hero {

@@ -1,4 +1,4 @@
-//! Faults that repeat an operator command until they are healed.
+//! Faults that repeat an admin command until they are healed.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,21 +14,21 @@ use serde_json::json;
 use systems::{AdminAction, Operator};
 
 use super::background::Background;
-use super::roster::Roster;
+use super::roster::Memberships;
 use crate::context::{FaultContext, Installed, NodeControl, Observation, Skipped};
 use crate::fault::{ActiveFault, Fault};
 use crate::footprint::Footprint;
 use crate::record::{FaultOutcome, FaultRecord};
 
-/// Most commands of one fault.
+/// Maximum number of commands in one fault.
 pub(super) const COMMANDS_MAX: u32 = 10_000;
-/// Most answers and most different errors in the record.
+/// Maximum number of responses, and of distinct errors, in the fault's record.
 const KEPT_MAX: usize = 12;
 
-/// An operator command that is repeated.
+/// A fault that repeats an admin command.
 #[derive(Clone)]
 pub(super) struct AdminLoop {
-    /// The kind of fault, for the adapter file.
+    /// The verb that names the fault in its description.
     pub(super) verb: &'static str,
     /// The commands that the system must have.
     pub(super) operator: Operator,
@@ -97,7 +97,7 @@ impl Fault for AdminLoop {
     }
 }
 
-/// The thread that gives the commands.
+/// The thread that sends the commands.
 struct Commands {
     of: AdminLoop,
     control: Arc<dyn NodeControl>,
@@ -107,7 +107,7 @@ struct Commands {
 }
 
 impl Commands {
-    /// Gives one command to every group.
+    /// Sends one command to every group.
     fn give(&mut self) {
         let leader = self.control.leader();
         let Some(action) = (self.of.next)(&self.nodes, leader, &mut self.random) else { return };
@@ -118,7 +118,7 @@ impl Commands {
     }
 }
 
-/// The first groups, and the added ones once they are complete.
+/// The initial groups, and the groups added during the run once they are complete.
 fn groups(control: &dyn NodeControl) -> impl Iterator<Item = u32> {
     (0..control.groups()).chain(control.added_groups().unwrap_or_default())
 }
@@ -180,7 +180,7 @@ impl ActiveFault for ActiveLoop {
         }
         // These commands do not change the members. The list may be unavailable, and is optional.
         let control = context.control.as_ref();
-        let members = Roster::of(control, groups(control)).ok();
+        let members = Memberships::of(control, groups(control)).ok();
         let (succeeded, failed) = (done.succeeded, done.failed);
         let evidence = json!({ "commands": done, "members_after": members });
         Observation::Confirmed {

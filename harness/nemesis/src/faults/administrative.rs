@@ -22,12 +22,12 @@ use crate::record::{FaultOutcome, FaultRecord};
 
 /// Range of the pause between two commands, in milliseconds.
 const PAUSE_MS: std::ops::Range<u64> = 100..500;
-/// Longest wait for a leader before each attempt after the end of the step.
+/// Maximum wait for a leader before each attempt after the end of the step.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(2);
-/// A command is given up after so many of those attempts have failed in a healthy cluster.
+/// A command is given up after this many attempts past the end of its step have failed in a healthy cluster.
 const FAILURES_MAX: u32 = 10;
 
-/// Gives the command of this name, and repeats it in the background.
+/// Runs the command with this name, and repeats it in the background.
 pub(super) fn install(
     context: &FaultContext<'_>,
     name: &str,
@@ -74,7 +74,7 @@ struct Command {
 }
 
 impl Command {
-    /// Gives it once, for a random node that answers.
+    /// Runs the command once, for a random node that answers.
     fn give(&mut self) {
         self.nodes.shuffle(&mut self.rng);
         let answer = match self.nodes.iter().find(|&&node| self.control.serves(node)) {
@@ -84,7 +84,8 @@ impl Command {
         self.done.note(answer);
     }
 
-    /// Ends the fault if the command has succeeded, and defers that otherwise. `when` says when it did.
+    /// Ends the fault if the command has succeeded, and defers the heal otherwise. `when` says when the command
+    /// succeeded.
     fn end(self, context: &FaultContext<'_>, record: &mut FaultRecord, when: &str) -> Observation {
         record.reason = None;
         let Tally { succeeded, failed, .. } = self.done;
@@ -119,7 +120,7 @@ impl ActiveFault for Command {
     }
 }
 
-/// A command during its step.
+/// A command that is being repeated while its step lasts.
 struct Repeated(Background<Command>);
 
 impl ActiveFault for Repeated {

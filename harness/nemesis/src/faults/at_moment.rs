@@ -19,14 +19,14 @@ use crate::record::FaultRecord;
 
 /// A kind of system call by which a node promises durability.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Milestone {
+pub enum DurabilityCall {
     /// A sync of any kind, such as fsync(2), msync(2) or a write with O_DSYNC.
     Sync,
     /// A write to the connection of a client.
     Answer,
 }
 
-/// The kinds that can begin at an event.
+/// The kinds of fault that an event can trigger.
 const EFFECTS: [(&FaultKind, Effect); 4] = [
     (&KILL, Effect::Kill),
     (&POWER_LOSS, Effect::PowerLoss),
@@ -37,13 +37,13 @@ const EFFECTS: [(&FaultKind, Effect); 4] = [
 /// A [`Trigger`] at a sync or an answer of one node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Moment {
-    /// Whether all nodes crash, or only the one of the call.
+    /// Whether all nodes crash, or only the node that makes the call.
     pub on_all: bool,
     /// Whether the crash follows the call, or comes before it.
     pub is_after: bool,
     /// The kind of call.
-    pub milestone: Milestone,
-    /// Its number since the fault began, from 1.
+    pub milestone: DurabilityCall,
+    /// The number of the call, counted from 1 since the fault began.
     pub number: u64,
     /// The node that makes the call.
     pub node: u16,
@@ -54,8 +54,8 @@ impl fmt::Display for Moment {
         let nodes = if self.on_all { "all" } else { "one" };
         let side = if self.is_after { "after" } else { "before" };
         let call = match self.milestone {
-            Milestone::Sync => "sync",
-            Milestone::Answer => "answer",
+            DurabilityCall::Sync => "sync",
+            DurabilityCall::Answer => "answer",
         };
         write!(formatter, "{nodes}, {side} {call} {} of n{}", self.number, self.node)
     }
@@ -76,7 +76,7 @@ impl FromStr for Moment {
         Ok(Moment {
             on_all: choice(nodes, ["all,", "one,"])?,
             is_after: choice(side, ["after", "before"])?,
-            milestone: if is_sync { Milestone::Sync } else { Milestone::Answer },
+            milestone: if is_sync { DurabilityCall::Sync } else { DurabilityCall::Answer },
             number: number.parse().map_err(drop)?,
             node: node.strip_prefix('n').and_then(|node| node.parse().ok()).ok_or(())?,
         })
@@ -114,7 +114,7 @@ pub(crate) fn at_moment(kind: &FaultKind, variant: &str, nodes: u16) -> Option<A
     Some(Arc::new(AtEvent(trigger(kind, variant, nodes).ok()?)))
 }
 
-/// The strike for a planned fault; none unless it begins at an event.
+/// The event-triggered fault for the tracer. `None` unless the planned fault begins at an event.
 pub fn strike(planned: &PlannedFault) -> Option<Strike> {
     Some(Strike {
         trigger: planned.fault.variant().parse().ok()?,

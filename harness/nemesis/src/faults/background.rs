@@ -14,7 +14,7 @@ pub(super) struct StopFlag {
 }
 
 impl StopFlag {
-    /// Waits for `patience`, or until the thread must stop. Returns whether it must stop.
+    /// Waits for the timeout `patience`, or until the thread must stop. Returns whether it must stop.
     pub(super) fn wait(&self, patience: Duration) -> bool {
         let mut asked = self.asked.lock();
         self.changed.wait_while_for(&mut asked, |asked| !*asked, patience);

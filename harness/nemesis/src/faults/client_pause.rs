@@ -41,10 +41,10 @@ system.",
     },
 };
 
-/// Pause between two looks at the clients.
+/// The interval at which the state of the clients is polled.
 const LOOK_AGAIN: Duration = Duration::from_millis(2);
 
-/// Share of the clients that stops.
+/// The share of the clients that is paused.
 #[derive(Debug, Clone, Copy)]
 enum Share {
     One,

@@ -40,9 +40,9 @@ const ANY: &str = "any";
 const LIMIT: Duration = Duration::from_secs(30);
 /// Longest wait for the nodes that other faults have given back, before `heal` is tried again.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
-/// Characters of the output of a command that are kept.
+/// Number of characters that are kept of a command's output.
 const OUTPUT_MAX: usize = 2_000;
-/// Ends the error of a fault that is not known to work in a simulation.
+/// The hint that is appended to the error of a fault that is not known to work in a simulation.
 const SIMULATED_HINT: &str = " (a simulation has no other machines and no firewall; if the fault \
                            needs them, give it `sealed = false`)";
 

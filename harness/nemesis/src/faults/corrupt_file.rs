@@ -186,9 +186,9 @@ pub(super) fn has_ended(node: NodeId, context: &FaultContext<'_>) -> bool {
 
 /// Nodes that refuse to start also after the repair, which is no violation: etcd, for example, has
 /// renamed the damaged file by then. They stay down.
-pub(super) struct Refusing(pub(super) Vec<NodeId>);
+pub(super) struct NodesRefusingToStart(pub(super) Vec<NodeId>);
 
-impl ActiveFault for Refusing {
+impl ActiveFault for NodesRefusingToStart {
     fn holds(&self) -> &[NodeId] {
         &self.0
     }
@@ -256,7 +256,7 @@ impl ActiveFault for Corrupt {
             has_ended(node, context)
         });
         if !refusing.is_empty() && record.heal_failure.is_none() {
-            return Box::new(Refusing(refusing)).heal(context, record);
+            return Box::new(NodesRefusingToStart(refusing)).heal(context, record);
         }
         record.healed_time = Some(context.now());
         let evidence = json!(evidence);

@@ -21,13 +21,13 @@ use crate::record::FaultRecord;
 /// they have finished.
 const ENDED_BY_SIGTERM: i32 = 128 + 15;
 
-/// Time for a node to end after SIGTERM.
+/// The timeout for a node to exit after SIGTERM.
 const END_PATIENCE: Duration = Duration::from_secs(8);
 /// Time for a started node to answer, before the next node's turn comes.
 const SERVE_PATIENCE: Duration = Duration::from_secs(10);
-/// Most rounds of one fault.
+/// Maximum number of restart rounds in one fault.
 const ROUNDS_MAX: u32 = 1_000;
-/// Most process ids and problems in the record.
+/// Maximum number of process ids, and of problems, in the fault's record.
 const KEPT_MAX: usize = 20;
 
 /// The way in which a node is ended.
@@ -269,7 +269,7 @@ impl Worker {
     }
 }
 
-/// Restarts that go on.
+/// An active fault whose restarts are still going on.
 struct ActiveCycles {
     cycles: Cycles,
     nodes: Vec<NodeId>,

@@ -18,7 +18,7 @@ use crate::spec::FaultSpec;
 
 const NO_QUORUM: &str = "the fault leaves no majority, which --keep-quorum forbids";
 
-/// The fault on these nodes. The error is the mistake, in words.
+/// The fault on these nodes. The error describes what is wrong with the step.
 pub(crate) fn on_nodes(
     spec: &FaultSpec,
     groups: &[Vec<NodeId>],
@@ -59,7 +59,7 @@ pub(crate) fn on_follower(
     Ok(Arc::new(OnFollower((1..=cluster.nodes).map(on_node).collect::<Result<_, _>>()?)))
 }
 
-/// The fault on each node, from n1.
+/// Holds one fault for each node, beginning with n1, of which a follower's is injected.
 #[derive(Debug)]
 struct OnFollower(Vec<Arc<dyn Fault>>);
 
@@ -128,7 +128,7 @@ impl Fault for Exact {
 struct Partition {
     variant: String,
     groups: Vec<Vec<NodeId>>,
-    /// As the first group sees it.
+    /// The direction of the cut, as the first group sees it.
     direction: Direction,
     leaves_quorum: bool,
 }

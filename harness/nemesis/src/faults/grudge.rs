@@ -41,7 +41,7 @@ pub(super) enum PartitionShape {
     LeaderMinority,
     /// Every node alone: no quorum anywhere.
     Shattered,
-    /// The node that the step before has hit, apart from the rest. Only steps have it.
+    /// The node that the previous step has hit, apart from the rest. Only scenario steps use this shape.
     Same,
 }
 
@@ -57,18 +57,18 @@ pub(super) enum Direction {
     Outgoing,
 }
 
-/// Links to cut, with their adapter file.
+/// The links that a partition cuts, with a description.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Grudge {
     /// Directed pairs whose packets are dropped.
     pub(super) links: BTreeSet<Link>,
-    /// Such as `halves: n1 n4 | n2 n3 n5`, `one, incoming: n3 | n1 n2`.
+    /// A description such as `halves: n1 n4 | n2 n3 n5` or `one, incoming: n3 | n1 n2`.
     pub(super) description: String,
     /// The side that is cut off; for a ring, every node.
     pub(super) targets: Vec<NodeId>,
 }
 
-/// These nodes allow no such grudge.
+/// The reason why these nodes allow no grudge of the requested shape.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum GrudgeError {
     /// Too few nodes for the shape.
@@ -204,8 +204,8 @@ pub(super) fn grudge(
     })
 }
 
-/// The same for the nodes of one service, whose smaller side also loses the nodes of the other services.
-/// If they are too few for the shape, one of them is cut off.
+/// Draws a grudge for the nodes of one service, whose smaller side is also cut off from the other services. If the
+/// nodes are too few for the shape, one of them is cut off.
 pub(super) fn grudge_beside(
     shape: PartitionShape,
     direction: Direction,

@@ -47,7 +47,7 @@ fn variants(cluster: ClusterShape) -> Vec<Arc<dyn Fault>> {
     all.map(|hold| Arc::new(hold) as Arc<dyn Fault>).collect()
 }
 
-/// The hold of a link that a step names. The error is the mistake, in words.
+/// The `hold` fault for a link that a step names. The error describes what is wrong with the step.
 pub(crate) fn on_link(
     link: Link,
     parameters: &[String],
@@ -72,7 +72,7 @@ enum Route {
 }
 
 impl Route {
-    /// Without a leader, any link stands for a link of the leader.
+    /// Whether the route includes `link`. Without a leader, any link stands for a link of the leader.
     fn includes(self, link: Link, leader: Option<NodeId>) -> bool {
         match self {
             Route::FromLeader => leader.is_none_or(|leader| link.0 == leader),
@@ -146,7 +146,8 @@ fn probe(claim: &NetworkClaim, link: Link) -> Observation {
     Observation::Unconfirmed { reason, evidence: json!({}) }
 }
 
-/// The result of the thread is the time of the release, if there was an election.
+/// Starts a thread that releases the messages at the next election. Its result is the time of the release, if there was
+/// one.
 fn release_at_election(
     claim: &Arc<NetworkClaim>,
     leader: Option<NodeId>,

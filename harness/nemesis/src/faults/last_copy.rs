@@ -9,9 +9,9 @@ use platform::NodeId;
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
-use super::corrupt_file::{NOTICE_PATIENCE, Refusing, has_ended, reaction};
+use super::corrupt_file::{NOTICE_PATIENCE, NodesRefusingToStart, has_ended, reaction};
 use super::lost_copy::{LAG, LENGTH_MIN, kill, names, start, take_all};
-use super::roster::{Changes, Roster, check_members_can_change};
+use super::roster::{Changes, Memberships, check_members_can_change};
 use super::spread_damage::{SpreadDamage, full_roster};
 use super::state_files::{Flips, take_snapshots};
 use crate::context::{FaultContext, Installed, Observation, Skipped};
@@ -75,12 +75,12 @@ impl Fault for LastCopy {
     }
 }
 
-/// A cluster of one damaged member.
+/// A cluster that was shrunk to one damaged member.
 struct Shrunk {
     nodes: Vec<NodeId>,
     last: NodeId,
     others: Vec<NodeId>,
-    before: Roster,
+    before: Memberships,
     flips: Flips,
 }
 
@@ -102,7 +102,7 @@ impl ActiveFault for Shrunk {
         }
         let reaction = reaction(self.last, context, Instant::now() + NOTICE_PATIENCE);
         if has_ended(self.last, context) {
-            return Box::new(Refusing(vec![self.last])).heal(context, record);
+            return Box::new(NodesRefusingToStart(vec![self.last])).heal(context, record);
         }
         let restore = |&node: &NodeId| Changes::new(context, TIMEOUT).restore(node, &self.before);
         if let Err(reason) = self.others.iter().try_for_each(restore) {

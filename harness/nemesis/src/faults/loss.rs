@@ -28,7 +28,7 @@ With --keep-quorum: all variants.",
     variants: |cluster| on_links(Loss, cluster),
 };
 
-/// Probes are sent until the first is lost, or until so many should have been. That misses 1 in 20,000 faults.
+/// Probes are sent until the first is lost, or until this many losses were expected. That misses 1 in 20,000 faults.
 const EXPECTED_LOSSES: f64 = 10.0;
 
 #[derive(Debug, Clone, Copy)]

@@ -22,7 +22,7 @@ use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
-use super::corrupt_file::{NOTICE_PATIENCE, Refusing, SERVES, has_ended, reaction};
+use super::corrupt_file::{NOTICE_PATIENCE, NodesRefusingToStart, SERVES, has_ended, reaction};
 use super::on_nodes::each_at_once;
 use super::selector::Selector;
 use crate::context::{FaultContext, Installed, Observation, Skipped};
@@ -43,16 +43,17 @@ pub(super) const LAG: Duration = Duration::from_millis(400);
 pub(super) const LENGTH_MIN: Duration = Duration::from_millis(2_800);
 /// Time for the damaged node to serve or end before the fault counts as installed.
 pub(super) const START_TIMEOUT: Duration = Duration::from_secs(2);
-/// Least time without the good copies after that, also on a machine so slow that the heal is due.
+/// Minimum time without the good copies after the damaged node's start, even on a machine so slow that the heal is
+/// overdue.
 const ELECTION_TIME: Duration = Duration::from_millis(1_500);
 
-/// None if a quorum must be kept, because all nodes are down for a moment.
+/// The variants for this cluster. There are none if a quorum must be kept, because all nodes are down for a moment.
 pub(super) fn variants(cluster: ClusterShape) -> impl Iterator<Item = Arc<dyn Fault>> {
     let kinds = KINDS.into_iter().filter(move |_| !cluster.keep_quorum);
     kinds.map(|(name, kind)| Arc::new(LostCopy { name, kind }) as Arc<dyn Fault>)
 }
 
-/// The variant that replaces another staged one which the system or the cluster does not allow.
+/// The variant to use in place of another multi-step variant that the system or the cluster does not allow.
 pub(super) fn substitute(rng: &mut ChaCha8Rng) -> impl Fault + use<> {
     let (name, kind) = KINDS[rng.random_range(0..KINDS.len())];
     LostCopy { name, kind }
@@ -124,13 +125,13 @@ impl Fault for LostCopy {
         let has_served = reaction == SERVES;
         let nodes = context.nodes.to_vec();
         let until = Instant::now() + ELECTION_TIME;
-        let away = Away { nodes, good, damaged, disk, loss, has_served, until };
+        let away = WithoutGoodCopies { nodes, good, damaged, disk, loss, has_served, until };
         Ok(Installed::new(away, seen, false))
     }
 }
 
 /// A damaged node that runs without the nodes that have the good copies.
-struct Away {
+struct WithoutGoodCopies {
     nodes: Vec<NodeId>,
     good: Vec<NodeId>,
     damaged: NodeId,
@@ -142,7 +143,7 @@ struct Away {
     until: Instant,
 }
 
-impl Away {
+impl WithoutGoodCopies {
     /// Restarts a node that does not serve, on its old data if that can be put back.
     fn put_back(&self, context: &FaultContext<'_>) -> Result<bool, PlatformError> {
         context.platform.process().kill(self.damaged)?;
@@ -157,7 +158,7 @@ impl Away {
     }
 }
 
-impl ActiveFault for Away {
+impl ActiveFault for WithoutGoodCopies {
     fn holds(&self) -> &[NodeId] {
         &self.nodes
     }
@@ -178,7 +179,7 @@ impl ActiveFault for Away {
         reaction(node, context, Instant::now() + NOTICE_PATIENCE);
         context.control.excuse_errors(node, false);
         if has_ended(node, context) {
-            return Box::new(Refusing(vec![node])).heal(context, record);
+            return Box::new(NodesRefusingToStart(vec![node])).heal(context, record);
         }
         record.healed_time = Some(context.now());
         let is_repaired = repaired == Ok(true);

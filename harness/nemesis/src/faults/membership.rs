@@ -8,7 +8,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
 use super::newcomer::{self, Newcomer};
-use super::roster::{Changes, Roster, check_members_can_change};
+use super::roster::{Changes, Memberships, check_members_can_change};
 use super::selector::Selector;
 use super::wipe::{Wiped, empty};
 use crate::context::{FaultContext, Installed, Observation, Skipped};
@@ -16,7 +16,7 @@ use crate::fault::{ActiveFault, Fault, FaultKind};
 use crate::footprint::Footprint;
 use crate::record::FaultRecord;
 
-/// Membership changes by operator commands.
+/// Membership changes by admin commands.
 pub const MEMBERSHIP: FaultKind = FaultKind {
     name: "membership",
     about: "Removes members and adds them again, replaces them by empty nodes, or demotes them for \
@@ -83,7 +83,7 @@ impl ChangeKind {
         self,
         changes: &mut Changes<'_>,
         nodes: &[NodeId],
-        before: &Roster,
+        before: &Memberships,
     ) -> Result<(), String> {
         nodes.iter().try_for_each(|&node| match self {
             ChangeKind::Shrink | ChangeKind::Replace => changes.remove(node, before),
@@ -131,7 +131,7 @@ impl Fault for Membership {
             "nodes_left": context.nodes_left(nodes.len()),
         });
         context.check_quorum(nodes.len())?;
-        let before = Roster::before_taking(context, &nodes)?;
+        let before = Memberships::before_taking(context, &nodes)?;
         let mut changes = Changes::new(context, CHANGE_PATIENCE);
         record.installed_time = Some(context.now());
         let changed = self.what.make(&mut changes, &nodes, &before);
@@ -154,7 +154,7 @@ impl Fault for Membership {
                 Box::new(Changed { nodes, before: before.clone(), unfinished })
             }
         };
-        let during = Roster::read(context.control.as_ref());
+        let during = Memberships::read(context.control.as_ref());
         let observation = match (changed, during) {
             (Ok(()), Ok(during)) => Observation::Confirmed {
                 evidence: json!({ "members_before": before, "members_during": during }),
@@ -171,7 +171,7 @@ impl Fault for Membership {
 /// Members that were removed or lost their vote; their data is intact.
 struct Changed {
     nodes: Vec<NodeId>,
-    before: Roster,
+    before: Memberships,
     /// The change, if the list of members has not shown it yet.
     unfinished: Option<ChangeKind>,
 }
@@ -194,7 +194,7 @@ impl ActiveFault for Changed {
         }
         self.unfinished = None;
         let restored = self.nodes.iter().try_for_each(|&node| changes.restore(node, &self.before));
-        match restored.and_then(|()| Roster::read(context.control.as_ref())) {
+        match restored.and_then(|()| Memberships::read(context.control.as_ref())) {
             Ok(after) => {
                 record.healed_time = Some(context.now());
                 let names: Vec<String> = self.nodes.iter().map(NodeId::to_string).collect();

@@ -8,14 +8,14 @@ use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
-use super::roster::{Changes, Roster, check_members_can_change};
+use super::roster::{Changes, Memberships, check_members_can_change};
 use super::wipe::{Wiped, empty};
 use crate::context::{FaultContext, Installed, Observation, Skipped};
 use crate::fault::{ActiveFault, Fault};
 use crate::footprint::Footprint;
 use crate::record::FaultRecord;
 
-/// The others must have a majority without the replaced node and the absent one.
+/// Minimum cluster size: the others must have a majority without the replaced node and the absent one.
 pub(super) const NODES_MIN: u16 = 5;
 /// Time for a removal, an addition and a transfer of leadership.
 const LENGTH_MIN: Duration = Duration::from_millis(2_800);
@@ -73,7 +73,7 @@ impl Fault for Newcomer {
         });
         check_members_can_change(context)?;
         context.check_quorum(nodes.len())?;
-        let before = Roster::before_taking(context, &nodes)?;
+        let before = Memberships::before_taking(context, &nodes)?;
 
         context.platform.process().kill(absent)?;
         record.installed_time = Some(context.now());
@@ -88,7 +88,7 @@ impl Fault for Newcomer {
         let unfinished = replaced.is_err().then(|| Wiped::new(vec![new], before.clone()));
         let during = replaced
             .and_then(|()| changes().let_lead(new, &before))
-            .and_then(|()| Roster::read(context.control.as_ref()));
+            .and_then(|()| Memberships::read(context.control.as_ref()));
         let observation = match during {
             Ok(during) => Observation::Confirmed {
                 evidence: json!({ "members_before": before, "members_during": during }),

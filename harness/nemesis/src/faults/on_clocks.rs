@@ -27,9 +27,9 @@ pub(super) const SECOND: i64 = 1000 * MILLISECOND;
 
 /// Time for all nodes together to show the clocks that were set.
 const ASK_TIMEOUT: Duration = Duration::from_millis(800);
-/// Pause between two questions to a node, so that it can answer clients too.
+/// Pause between two clock queries to a node, so that it can answer clients too.
 const ASK_AGAIN: Duration = Duration::from_millis(5);
-/// Least number of readings in a row that rule out a strobing clock.
+/// Minimum number of readings in a row that rule out a strobing clock.
 const STROBE_READINGS: usize = 5;
 /// Tolerance for the resolution of coarse clocks, on top of a reading's own uncertainty.
 const SLACK: i64 = 5 * MILLISECOND;
@@ -52,7 +52,7 @@ struct OnClocks<M> {
     selector: Selector,
 }
 
-/// Every motion on whichever nodes make sense.
+/// One variant for each motion and each selection of nodes that makes sense.
 pub(super) fn on_clocks<M: ClockMotion>(
     motions: &[M],
     cluster: ClusterShape,

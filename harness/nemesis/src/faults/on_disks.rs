@@ -21,7 +21,7 @@ use crate::record::FaultRecord;
 
 /// Exit code of a node that gives up on its disk: EX_IOERR of `sysexits.h`.
 const EXIT_STORAGE: i32 = 74;
-/// The numbers of the errors that disk faults inject.
+/// The errno values that disk faults inject.
 const EIO: i32 = 5;
 const ENOSPC: i32 = 28;
 /// Timeout of a probe. An intact disk answers at once, except on a loaded machine.
@@ -32,7 +32,7 @@ const STUCK: Duration = Duration::from_millis(200);
 const ATTEMPTS_MAX: usize = 64;
 /// Time for a node to end after an I/O error.
 const END_PATIENCE: Duration = Duration::from_secs(2);
-/// Time for the rest of a heal after that.
+/// The time for the rest of a heal, after the wait for the node's exit.
 const HEAL_MARGIN: Duration = Duration::from_millis(100);
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
 
@@ -158,7 +158,7 @@ impl Fault for OnDisks {
 }
 
 impl Symptom {
-    /// Looks for the symptom. Returns an adapter file, and the probe that hangs if the disk is stuck.
+    /// Probes the disk for the symptom. Returns a description, and the probe that hangs if the disk is stuck.
     fn shows_on(self, disk: &Disk) -> Result<(String, Option<SyncProbe>), String> {
         let sync = || {
             let probe = disk.probe_sync().map_err(|error| error.to_string())?;
@@ -297,7 +297,7 @@ fn belongs_to_other_fault(node: NodeId, context: &FaultContext<'_>) -> bool {
     context.holds.was_taken_over(context.index, node) && context.held().contains(&node)
 }
 
-/// Starts a node that gave up on its disk by the deadline. Returns an adapter file of its exit.
+/// Restarts a node that has exited because of its disk by the deadline. Returns a description of its exit.
 fn bring_back(
     node: NodeId,
     done: DiskCounters,

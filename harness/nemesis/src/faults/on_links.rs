@@ -23,7 +23,7 @@ use crate::network::NetworkClaim;
 use crate::record::FaultRecord;
 use crate::spec::Amount;
 
-/// Time to wait for the first packet of the nodes that is affected.
+/// The timeout for the first packet between the nodes that the fault affects.
 const TRAFFIC_PATIENCE: Duration = Duration::from_secs(2);
 const TRAFFIC_POLL: Duration = Duration::from_millis(20);
 
@@ -39,7 +39,7 @@ const AFTERWARDS: PacketTrain = PacketTrain {
 pub(super) trait LinkFault: fmt::Debug + Clone + Copy + Send + Sync + 'static {
     /// The name of the kind.
     const NAME: &'static str;
-    /// The condition for its probe.
+    /// The condition that the fault's probe needs.
     const NEEDS: Needs = Needs::FreeLinks;
 
     /// Draws the conditions.
@@ -166,7 +166,7 @@ impl ActiveFault for ActiveOnLinks {
                 return Observation::Unconfirmed { reason, evidence };
             }
         };
-        let pooled = Pooled::of(&measured);
+        let pooled = PooledProbeResults::of(&measured);
         let evidence = json!({ "meanwhile": counts, "measured": pooled });
         let silent = measured.iter().find(|link| link.arrived == 0);
         if let Some(LinkMeasurement { from, to, .. }) = silent {
@@ -207,7 +207,7 @@ impl LinkProbes<'_> {
             .fabric()
             .measure(&self.links, train)
             .map_err(|error: PlatformError| format!("cannot probe the links: {error}"))?;
-        self.evidence["measured"] = json!(Pooled::of(&measured));
+        self.evidence["measured"] = json!(PooledProbeResults::of(&measured));
         if self.links.len() == 1 {
             self.evidence["links"] = json!(measured);
         }
@@ -218,7 +218,7 @@ impl LinkProbes<'_> {
     ///
     /// # Errors
     /// Fails if the packets cannot be sent.
-    pub(super) fn sample(&mut self, packets: u32) -> Result<Pooled, String> {
+    pub(super) fn sample(&mut self, packets: u32) -> Result<PooledProbeResults, String> {
         let links = u32::try_from(self.links.len()).unwrap_or(u32::MAX);
         let train = PacketTrain {
             packets: packets.div_ceil(links).max(10),
@@ -226,7 +226,7 @@ impl LinkProbes<'_> {
             spacing: Duration::from_millis(2),
             patience: Duration::from_millis(200),
         };
-        self.measure(train).map(|measured| Pooled::of(&measured))
+        self.measure(train).map(|measured| PooledProbeResults::of(&measured))
     }
 
     /// Waits, for a limited time, until the counts since the fault began satisfy the condition.
@@ -318,7 +318,7 @@ impl Counts {
 
 /// Results of the probes over all links together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-pub(super) struct Pooled {
+pub(super) struct PooledProbeResults {
     pub(super) sent: u32,
     pub(super) arrived: u32,
     pub(super) duplicates: u32,
@@ -327,11 +327,11 @@ pub(super) struct Pooled {
     pub(super) delay: Option<Duration>,
 }
 
-impl Pooled {
-    fn of(measured: &[LinkMeasurement]) -> Pooled {
+impl PooledProbeResults {
+    fn of(measured: &[LinkMeasurement]) -> PooledProbeResults {
         let mut delays: Vec<Duration> = measured.iter().filter_map(|link| link.delay).collect();
         delays.sort_unstable();
-        Pooled {
+        PooledProbeResults {
             sent: measured.iter().map(|link| link.sent).sum(),
             arrived: measured.iter().map(|link| link.arrived).sum(),
             duplicates: measured.iter().map(|link| link.duplicates).sum(),

@@ -1,5 +1,5 @@
-//! Faults of whole nodes, such as kill or pause: act on each process and undo it, with a look at
-//! the process before and after.
+//! Faults of whole nodes, such as kill or pause: act on each process and undo that, and check the process before and
+//! after.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -52,7 +52,7 @@ pub(super) fn on_nodes<A: NodeAction>(action: A, cluster: ClusterShape) -> Vec<A
     Selector::variants(cluster).into_iter().map(of_selector).collect()
 }
 
-/// The variant for the node that the step before has hit.
+/// The variant for the node that the previous step has hit.
 pub(super) fn on_same<A: NodeAction>(action: A) -> Arc<dyn Fault> {
     Arc::new(OnNodes { action, selector: Selector::Same })
 }

@@ -98,8 +98,7 @@ fn leaves_quorum(shape: Shape, nodes: usize) -> bool {
     }
 }
 
-/// A drawn partition: the links to cut, its adapter file, and the link that is cut some time before
-/// the others.
+/// A random partition: the links to cut, its description, and the link that is cut some time before the others.
 #[derive(Debug, PartialEq, Eq)]
 struct DrawnPartition {
     links: BTreeSet<Link>,

@@ -47,7 +47,7 @@ fn variants(cluster: ClusterShape) -> Vec<Arc<dyn Fault>> {
     of_shapes(&PartitionShape::ALL, cluster)
 }
 
-/// The variants that only steps and paced plans have.
+/// The variants with the leader in a minority, which only scenario steps and plans with adaptive timing use.
 pub(crate) fn with_leader_in_minority(cluster: ClusterShape) -> Vec<Arc<dyn Fault>> {
     of_shapes(&[PartitionShape::LeaderMinority], cluster)
 }

@@ -1,4 +1,4 @@
-//! The members of the cluster, and the operator commands that bring them back to an earlier state.
+//! The members of the cluster, and the admin commands that restore an earlier membership.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -16,22 +16,22 @@ const DISTURBED_PATIENCE: Duration = Duration::from_secs(2);
 
 /// The members of every group, by the group's number.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Roster(BTreeMap<u32, Members>);
+pub(super) struct Memberships(BTreeMap<u32, Members>);
 
-impl Roster {
+impl Memberships {
     /// Asks the leaders of all groups. Fails while the run still has groups to add.
-    pub(super) fn read(control: &dyn NodeControl) -> Result<Roster, String> {
+    pub(super) fn read(control: &dyn NodeControl) -> Result<Memberships, String> {
         let added = control.added_groups().map_err(|error| error.to_string())?;
-        Roster::of(control, (0..control.groups()).chain(added))
+        Memberships::of(control, (0..control.groups()).chain(added))
     }
 
     /// Asks the leaders of these groups.
     pub(super) fn of(
         control: &dyn NodeControl,
         groups: impl Iterator<Item = u32>,
-    ) -> Result<Roster, String> {
+    ) -> Result<Memberships, String> {
         let members = groups.map(|group| control.members(group).map(|members| (group, members)));
-        members.collect::<Result<_, _>>().map(Roster).map_err(|error| error.to_string())
+        members.collect::<Result<_, _>>().map(Memberships).map_err(|error| error.to_string())
     }
 
     /// The members, provided that no change of members is under way, and that every group keeps a
@@ -39,8 +39,8 @@ impl Roster {
     pub(super) fn before_taking(
         context: &FaultContext<'_>,
         taken: &[NodeId],
-    ) -> Result<Roster, String> {
-        let roster = Roster::read(context.control.as_ref())?;
+    ) -> Result<Memberships, String> {
+        let roster = Memberships::read(context.control.as_ref())?;
         if let Some(node) = taken.iter().find(|node| roster.groups_of(**node).is_empty()) {
             return Err(format!("{node} is a member of no group"));
         }
@@ -77,7 +77,7 @@ impl Roster {
 }
 
 /// The evidence of a fault is a list with the members of each group.
-impl Serialize for Roster {
+impl Serialize for Memberships {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_seq(self.0.values())
     }
@@ -97,14 +97,14 @@ impl<'a> Changes<'a> {
         Changes { context, deadline: Instant::now() + patience, reason: None }
     }
 
-    /// The same for changes that heal a fault, and are attempted again if they fail.
+    /// Like `new`, for changes that heal a fault, which are attempted again if they fail.
     pub(super) fn repair(context: &'a FaultContext<'a>, patience: Duration) -> Changes<'a> {
         let is_disturbed = !context.held().is_empty() || context.network.has_cuts();
         Changes::new(context, if is_disturbed { DISTURBED_PATIENCE } else { patience })
     }
 
     /// Removes a node from each of its groups.
-    pub(super) fn remove(&mut self, node: NodeId, before: &Roster) -> Result<(), String> {
+    pub(super) fn remove(&mut self, node: NodeId, before: &Memberships) -> Result<(), String> {
         for group in before.groups_of(node) {
             self.until(group, |members| match members.get(&node) {
                 None => NextStep::Done,
@@ -115,8 +115,8 @@ impl<'a> Changes<'a> {
         Ok(())
     }
 
-    /// Takes a node's vote in each group.
-    pub(super) fn demote(&mut self, node: NodeId, before: &Roster) -> Result<(), String> {
+    /// Demotes a node to a non-voting member in each group.
+    pub(super) fn demote(&mut self, node: NodeId, before: &Memberships) -> Result<(), String> {
         for group in before.groups_of(node) {
             self.until(group, |members| match members.get(&node) {
                 Some(MemberRole::Learner) => NextStep::Done,
@@ -128,7 +128,7 @@ impl<'a> Changes<'a> {
     }
 
     /// Adds a node to each of its groups, without waiting for its vote.
-    pub(super) fn add(&mut self, node: NodeId, before: &Roster) -> Result<(), String> {
+    pub(super) fn add(&mut self, node: NodeId, before: &Memberships) -> Result<(), String> {
         let address = self.address(node);
         for group in before.groups_of(node) {
             self.until(group, |members| match members.get(&node) {
@@ -140,7 +140,7 @@ impl<'a> Changes<'a> {
     }
 
     /// Gives a node back its vote in each group in which it had one.
-    pub(super) fn restore(&mut self, node: NodeId, before: &Roster) -> Result<(), String> {
+    pub(super) fn restore(&mut self, node: NodeId, before: &Memberships) -> Result<(), String> {
         let address = self.address(node);
         for group in before.groups_of(node) {
             // An added node gets its vote by itself; a demoted one must be promoted.
@@ -155,7 +155,7 @@ impl<'a> Changes<'a> {
     }
 
     /// Transfers the leadership of each of its groups to a node.
-    pub(super) fn let_lead(&mut self, node: NodeId, before: &Roster) -> Result<(), String> {
+    pub(super) fn let_lead(&mut self, node: NodeId, before: &Memberships) -> Result<(), String> {
         for group in before.groups_of(node) {
             self.until(group, |members| match members.get(&node) {
                 Some(MemberRole::Leader) => NextStep::Done,
@@ -172,7 +172,7 @@ impl<'a> Changes<'a> {
         platform.address(other.map_or(Endpoint::Client, |other| Endpoint::Node(*other)), node)
     }
 
-    /// The answer does not matter: the next list of members shows the effect.
+    /// Sends an admin command and ignores the response, because the next list of members shows the effect.
     fn ask(&mut self, group: u32, action: AdminAction) {
         let answer = self.context.control.administer(group, action);
         self.reason = answer.err().map(|error| error.to_string());

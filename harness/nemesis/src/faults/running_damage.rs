@@ -12,7 +12,9 @@ use platform::{NodeId, PlatformError};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
-use super::corrupt_file::{CORRUPT_FILE, NOTICE_PATIENCE, Refusing, has_ended, reaction};
+use super::corrupt_file::{
+    CORRUPT_FILE, NOTICE_PATIENCE, NodesRefusingToStart, has_ended, reaction,
+};
 use super::on_disks::choose;
 use super::selector::Selector;
 use crate::context::{FaultContext, Installed, Observation, Skipped};
@@ -110,7 +112,7 @@ struct Victim {
 }
 
 impl Victim {
-    /// Pauses the node meanwhile, because a flip could otherwise undo a write to the same byte.
+    /// Flips the bits while the node is paused, because a flip could otherwise undo a write to the same byte.
     fn flip(
         &mut self,
         bits: usize,
@@ -174,7 +176,7 @@ impl ActiveFault for Damaged {
             has_ended(node, context)
         });
         if !refusing.is_empty() && record.heal_failure.is_none() {
-            return Box::new(Refusing(refusing)).heal(context, record);
+            return Box::new(NodesRefusingToStart(refusing)).heal(context, record);
         }
         record.healed_time = Some(context.now());
         let evidence = json!(evidence);

@@ -1,5 +1,5 @@
-//! Faults of the node that the step before has hit. They are variants of `kill`, `power-loss`,
-//! `partition` and `pause` that only steps have, such as `same, incoming`.
+//! Faults of the node that the previous step has hit. They are variants of `kill`, `power-loss`, `partition` and
+//! `pause` that only scenario steps use, such as `same, incoming`.
 
 use std::sync::Arc;
 

@@ -27,7 +27,7 @@ pub(super) enum Selector {
     Majority,
     /// Every node.
     All,
-    /// The node that the step before has hit. Only steps have it.
+    /// The node that the previous step has hit. Only scenario steps use this selector.
     Same,
 }
 
@@ -120,8 +120,8 @@ impl Selector {
         Ok(chosen)
     }
 
-    /// Whether the fault may hit nodes that this other one holds: a crash may end a pause,
-    /// and may hit a node whose disk is in trouble.
+    /// Whether the fault may hit nodes that the fault `holder` holds: a crash may end a pause, and may hit a node with
+    /// a disk fault.
     fn takes_over_from(self, holder: usize, context: &FaultContext<'_>) -> bool {
         let is_of = |index: usize, kinds: &[&FaultKind]| {
             context.plan.get(index).is_some_and(|planned| kinds.contains(&planned.kind))

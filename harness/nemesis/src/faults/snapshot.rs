@@ -8,7 +8,7 @@ use systems::{AdminAction, Operator};
 use super::admin_loop::{AdminLoop, another};
 use crate::fault::{Fault, FaultKind};
 
-/// Snapshots by operator commands.
+/// Snapshots by admin commands.
 pub const SNAPSHOT: FaultKind = FaultKind {
     name: "snapshot",
     about: "Makes nodes take a snapshot and compact their log, again and again. Finds writes that \

@@ -21,7 +21,7 @@ use serde_json::json;
 use super::corrupt_file::has_ended;
 use super::lost_copy::{LAG, LENGTH_MIN, kill, names, start, substitute, take_all};
 use super::on_nodes::each_at_once;
-use super::roster::Roster;
+use super::roster::Memberships;
 use super::selector::Selector;
 use super::state_files::{Flips, state_files, take_snapshots};
 use crate::context::{FaultContext, Installed, Observation, Skipped};
@@ -34,7 +34,7 @@ const CLEAN_UP_TIME: Duration = Duration::from_millis(100);
 /// Time in which the cluster must serve again, from the start of the heal.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(15);
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
-/// Restarts of a node that ends when it meets the damage, as a supervisor would make them.
+/// Maximum number of restarts of a node that exits when it meets the damage, as a supervisor would restart it.
 const RESTARTS_MAX: usize = 3;
 
 /// The files of each node's state.
@@ -93,19 +93,19 @@ impl Fault for SpreadDamage {
 }
 
 /// The members, if the system names the files of its state and every node votes in every group.
-pub(super) fn full_roster(context: &FaultContext<'_>) -> Option<Roster> {
+pub(super) fn full_roster(context: &FaultContext<'_>) -> Option<Memberships> {
     if context.control.state_files().is_empty() {
         return None;
     }
-    Roster::read(context.control.as_ref()).ok().filter(|roster| roster.all_vote(context.nodes))
+    Memberships::read(context.control.as_ref()).ok().filter(|roster| roster.all_vote(context.nodes))
 }
 
-/// Lets the rest compact its logs. Returns its files at a moment that the lagging nodes have reached.
+/// Lets the nodes `rest` compact their logs. Returns their files at a point that the `lagging` nodes have reached too.
 fn level(
     context: &FaultContext<'_>,
     lagging: &[NodeId],
     rest: &[NodeId],
-    roster: &Roster,
+    roster: &Memberships,
 ) -> Result<Listings, String> {
     let taken = each_at_once(rest, |node| take_snapshots(context, node, roster));
     taken.into_iter().try_for_each(|(_, result)| result)?;
@@ -118,8 +118,8 @@ fn level(
     }
 }
 
-/// The nodes whose states have no last copy. A node with other files than before may have compacted
-/// writes that the lagging nodes lack. If all have, the others make up for one.
+/// The nodes whose state holds no last copy of any write. A node whose files have changed may have compacted writes
+/// that the lagging nodes lack. If all have changed, one is chosen, because the others have its data.
 fn expendable(context: &FaultContext<'_>, rest: &[NodeId], before: &Listings) -> Vec<NodeId> {
     let is_unchanged =
         |node: &NodeId| state_files(context, *node).ok().as_ref() == before.get(node);

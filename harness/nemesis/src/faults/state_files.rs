@@ -14,7 +14,7 @@ use systems::AdminAction;
 
 use super::corrupt_file::reaction;
 use super::lost_copy::{START_TIMEOUT, kill, start};
-use super::roster::Roster;
+use super::roster::Memberships;
 use crate::context::{FaultContext, Observation};
 
 /// The flipped bits of one fault.
@@ -72,8 +72,7 @@ impl Flips {
         }
     }
 
-    /// Restarts the damaged nodes with their bits put right, where the files still exist. Returns the
-    /// errors.
+    /// Restarts the damaged nodes with their flipped bits restored, where the files still exist. Returns the errors.
     pub(super) fn put_right(&mut self, context: &FaultContext<'_>) -> Vec<String> {
         let nodes = self.nodes();
         let mut problems = kill(&nodes, context);
@@ -103,7 +102,7 @@ pub(super) fn state_files(
 pub(super) fn take_snapshots(
     context: &FaultContext<'_>,
     node: NodeId,
-    roster: &Roster,
+    roster: &Memberships,
 ) -> Result<(), String> {
     let take = |group| context.control.administer(group, AdminAction::Snapshot { node }).map(drop);
     roster.groups().try_for_each(take).map_err(|error| error.to_string())

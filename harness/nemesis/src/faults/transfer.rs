@@ -7,7 +7,7 @@ use systems::{AdminAction, Operator};
 use super::admin_loop::{AdminLoop, another};
 use crate::fault::{Fault, FaultKind};
 
-/// Transfers of leadership by operator commands.
+/// Transfers of leadership by admin commands.
 pub const TRANSFER: FaultKind = FaultKind {
     name: "transfer",
     about: "Hands leadership over, again and again, with admin commands. Finds requests and \

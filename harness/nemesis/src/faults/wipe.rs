@@ -8,7 +8,7 @@ use platform::{NodeId, PlatformError, ProcessState};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
-use super::roster::{Changes, Roster, check_members_can_change};
+use super::roster::{Changes, Memberships, check_members_can_change};
 use super::selector::Selector;
 use crate::context::{FaultContext, Installed, Observation, Skipped};
 use crate::fault::{ActiveFault, Fault, FaultKind};
@@ -48,8 +48,8 @@ same address (not loopback). Needs --storage rocksdb.",
 
 /// Time limit of one attempt to bring all wiped nodes back.
 const RETURN_PATIENCE: Duration = Duration::from_secs(10);
-/// Time for a node that comes as before to start and to meet the others. If it is stopped earlier,
-/// the fault tests nothing more than `stays-away`.
+/// Time for a node that restarts with its old identity to start and to meet the others. If it is stopped earlier, the
+/// fault tests nothing more than `stays-away`.
 const MEETING_TIME: Duration = Duration::from_millis(2_500);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,7 +87,7 @@ impl Fault for Wipe {
             "nodes_left": context.nodes_left(nodes.len()),
         });
         context.check_quorum(nodes.len())?;
-        let before = Roster::before_taking(context, &nodes)?;
+        let before = Memberships::before_taking(context, &nodes)?;
         let mut lost = BTreeMap::new();
         let mut problems = Vec::new();
         record.installed_time = Some(context.now());
@@ -129,13 +129,13 @@ pub(super) struct Wiped {
     nodes: Vec<NodeId>,
     /// Nodes that still have to be removed, emptied and started as new members.
     waiting: Vec<NodeId>,
-    before: Roster,
-    /// The earliest time at which nodes that came as before are stopped.
+    before: Memberships,
+    /// The earliest time at which nodes that restarted with their old identity are stopped.
     runs_until: Option<Instant>,
 }
 
 impl Wiped {
-    pub(super) fn new(nodes: Vec<NodeId>, before: Roster) -> Wiped {
+    pub(super) fn new(nodes: Vec<NodeId>, before: Memberships) -> Wiped {
         Wiped { waiting: nodes.clone(), nodes, before, runs_until: None }
     }
 
@@ -162,7 +162,7 @@ impl Wiped {
         for &node in &self.nodes {
             changes.restore(node, &self.before)?;
         }
-        let after = Roster::read(context.control.as_ref())?;
+        let after = Memberships::read(context.control.as_ref())?;
         Ok(json!({ "members_before": self.before, "members_after": after }))
     }
 }

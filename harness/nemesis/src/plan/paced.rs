@@ -28,30 +28,30 @@ const LEADER_SECONDS: Range<f64> = 0.05..0.8;
 const OTHER_SECONDS: Range<f64> = 1.0..2.5;
 /// Whether each of four rounds aims at the leader.
 const AIMS: [bool; 4] = [false, true, true, true];
-/// A fault of the leader follows any other fault after this pause, so that the election meets nodes that
-/// are behind. It follows this share of the faults of a leader in the same way.
+/// The fraction of leader faults that another leader fault follows after a short pause, as one follows every other
+/// fault. The election then meets nodes that are behind.
 const TWICE_SHARE: f64 = 0.6;
 const TWICE_PAUSE: Duration = Duration::from_millis(50);
 const LEADER_CUT_OFF: &str = "leader, both";
-/// The time that is set aside for a round, when kinds are packed so that each gets a turn.
+/// The time that is reserved for a round, when kinds are packed into rounds so that each kind occurs.
 const ROUND: Duration = Duration::from_secs(5);
 
-/// Shorter runs have no room for a long outage and a contested election beside their short faults.
+/// Minimum length of a run that has time for a long outage and a contested election beside its short faults.
 const LONG_RUN: Duration = Duration::from_secs(30);
 /// The one long outage of a run lasts for this share of the run, up to the maximum. The node then falls far
 /// behind, and the operations that wait for it time out.
 const OUTAGE_SHARE: f64 = 0.125;
 const OUTAGE_MAX: Duration = Duration::from_secs(20);
-/// The rounds, counted from 0, with the long outage and the contested election. They come early, because the
-/// last rounds of a plan get no turn.
+/// The rounds, counted from 0, with the long outage and the contested election. They come early, because a run ends
+/// before the last rounds of its plan.
 const OUTAGE_ROUND: usize = 2;
 const CONTEST_ROUND: usize = 5;
 /// In a contested election, all nodes are first cut off from each other for longer than usual election
 /// timeouts. A bridge then keeps two sides apart, and the node in the middle hears the candidates of both.
 const LEADERLESS: Duration = Duration::from_millis(2_200);
-/// The bridge stays for longer, because a run counts the length of a fault from the failover.
+/// The planned length of the bridge. It stays for longer, because a run counts a fault's length from the failover.
 const CONTEST: Duration = Duration::from_millis(400);
-/// The time between the starts of those two partitions, in which the first one is probed.
+/// The time between the starts of a contested election's two partitions, in which the first one is probed.
 const CONTEST_HEAD_START: Duration = Duration::from_millis(200);
 
 /// The time without faults at the end of a run of this length.
@@ -59,7 +59,7 @@ pub fn lead_out(time_limit: Duration) -> Duration {
     LEAD_OUT.min(time_limit / 5)
 }
 
-/// Draws the faults of a paced run, sorted by start time. The interval of the options is not used.
+/// Draws the faults of a run with adaptive timing, sorted by start time. The interval of the options is not used.
 pub fn paced(options: &PlanOptions) -> Vec<PlannedFault> {
     if options.kinds.is_empty() {
         return Vec::new();
@@ -132,8 +132,8 @@ pub fn paced(options: &PlanOptions) -> Vec<PlannedFault> {
     drawing.faults
 }
 
-/// The variants of a kind that aim at the leader, or its other variants. A kind with only the former has
-/// them in both decks.
+/// The variants of a kind that target the leader if `is_aimed`, or else its other variants. A kind with only leader
+/// variants returns them in both cases.
 fn deck(kind: &'static FaultKind, options: &PlanOptions, is_aimed: bool) -> ShuffledVariants {
     let mut deck = ShuffledVariants::new(kind, options, |fault| fault.length_min().is_none());
     if *kind == PARTITION {
@@ -151,7 +151,7 @@ fn shape(options: &PlanOptions) -> ClusterShape {
 }
 
 impl Drawing<'_> {
-    /// Kinds that have not occurred yet take precedence, if need be as further faults of the round.
+    /// Picks the kinds of fault for a round. Kinds that have not occurred yet come first, if need be as extra faults.
     fn kinds_of_round(&mut self, drawn: &mut BTreeSet<usize>, rounds_left: usize) -> Vec<usize> {
         let another = match self.options.program {
             Program::Single => 0.0,
@@ -183,7 +183,7 @@ impl Drawing<'_> {
         Some(stop)
     }
 
-    /// Sometimes a staged variant of the kind, if it has one that fits into this time.
+    /// Occasionally picks a multi-step variant of the kind, if it has one that fits into the time `room`.
     fn staged(&mut self, kind: &FaultKind, room: Duration) -> Option<Arc<dyn Fault>> {
         let mut variants = (kind.variants)(shape(self.options));
         variants.retain(|fault| fault.length_min().is_some_and(|length| length <= room));

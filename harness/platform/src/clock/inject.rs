@@ -79,7 +79,7 @@ mod arch {
     const SYSCALL: u64 = 0x050f;
     const AT_NULL: u64 = 0;
     const AT_SYSINFO_EHDR: u64 = 33;
-    /// Limit of the search on the stack. Arguments and environment take 6 MiB at most, which is far
+    /// Maximum number of stack words that are searched. Arguments and environment take at most 6 MiB, which is far
     /// less.
     const WORDS_MAX: usize = 1 << 20;
 

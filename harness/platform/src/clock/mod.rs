@@ -35,7 +35,7 @@ pub trait Clocks: Send + Sync {
     /// Fails if there is no such node.
     fn set(&self, node: NodeId, setting: ClockSetting) -> Result<SetClock, PlatformError>;
 
-    /// The latest setting; a true clock if none was made. None if there is no such node.
+    /// The latest setting of a node's clock; no deviation if it was never set. `None` if there is no such node.
     fn current(&self, node: NodeId) -> Option<SetClock>;
 
     /// Checks, without the node's help, that the node with this main process runs on the clock that

@@ -19,7 +19,7 @@ pub(crate) struct NodeClocks {
 }
 
 impl NodeClocks {
-    /// True clocks for these nodes.
+    /// Creates clocks without any deviation for these nodes.
     pub(crate) fn new(nodes: impl Iterator<Item = NodeId>) -> Result<NodeClocks, PlatformError> {
         let pages = nodes.map(|node| Ok((node, ClockPage::new()?)));
         Ok(NodeClocks { pages: pages.collect::<Result<_, PlatformError>>()? })

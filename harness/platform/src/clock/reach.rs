@@ -41,8 +41,8 @@ pub(super) fn has_clock(pid: i32) -> bool {
     String::from_utf8_lossy(&maps).contains(FILE_NAME)
 }
 
-/// The name of a process that needs the clock and lacks it. Waits until young ones have ended or
-/// are no short commands.
+/// The name of a process that needs the fake clock and lacks it. Waits until new processes have exited, or are too old
+/// to be short commands.
 pub(super) fn missed(processes: &[i32]) -> Option<String> {
     let latest = Instant::now() + SHORT_LIFE;
     processes.iter().find_map(|&pid| {

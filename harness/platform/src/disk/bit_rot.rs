@@ -19,7 +19,7 @@ use super::data_loss::file_names;
 /// Attempts to find written data anywhere in a file, before the search moves towards its start.
 const UNIFORM_ATTEMPTS: usize = 8;
 const ATTEMPTS_MAX: usize = 64;
-/// Fewer bytes may be equal by chance after a write.
+/// Minimum length of a side of an excerpt. Fewer bytes may be equal by chance after a write.
 const SIDE_MIN: usize = 8;
 
 /// The bits that were flipped on one disk.
@@ -35,7 +35,7 @@ struct Flip {
     file: PathBuf,
     offset: u64,
     bit: u8,
-    /// The bytes around the flip, just after it. They show whether the node has written there since.
+    /// The bytes around the flipped bit, read right after the flip. They show whether the node has written there since.
     #[serde(skip)]
     around: Excerpt,
     /// Kept open, because the node may rename the file.

@@ -16,11 +16,11 @@ use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 
-/// Most bytes that a baseline keeps. The files that changed last come first.
+/// Maximum number of bytes that a baseline keeps. The files that changed last come first.
 const BASELINE_BYTES_MAX: u64 = 256 << 20;
-/// A flipped bit is among so many last bytes.
+/// A bit is flipped within this many of the last written bytes.
 const FLIP_BYTES: usize = 32;
-/// Most bytes that are overwritten with zeros.
+/// Maximum number of bytes that are overwritten with zeros.
 const ZEROS_MAX: usize = 1 << 20;
 /// Files are compared in blocks of this size.
 const BLOCK: usize = 4_096;
@@ -86,7 +86,8 @@ impl Baseline {
         Ok(Baseline { files })
     }
 
-    /// The places that were written since. If there are none, those of the file that changed last.
+    /// The byte ranges that were written since the baseline. If there are none, the ranges of the file that changed
+    /// last.
     fn written(&self, entries: &[Entry]) -> io::Result<Vec<(PathBuf, Range<usize>)>> {
         let mut written = Vec::new();
         let mut latest = Vec::new();
@@ -263,7 +264,7 @@ fn remove(path: &Path) -> io::Result<()> {
     unless_gone(removed).map(drop)
 }
 
-/// None instead of the error that a path does not exist.
+/// Turns the error that a path does not exist into `None`.
 fn unless_gone<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),

@@ -7,25 +7,25 @@ use crate::PlatformError;
 
 /// A file system that can fail, mounted on the root of a [`super::Disk`]. Each platform has its own.
 pub trait Device: Send + Sync {
-    /// Mounts it. A mount after an unmount has no caches, as after a boot.
+    /// Mounts the file system. A mount after an unmount has no caches, as after a boot.
     fn mount(&self) -> Result<(), PlatformError>;
 
-    /// Detaches it, and drops all open requests.
+    /// Unmounts the file system, and drops all open requests.
     fn unmount(&self) -> Result<(), PlatformError>;
 
     /// Ends the syncs that hang, without making anything durable.
     fn abandon_syncs(&self) {}
 
-    /// Checks that it is mounted and works.
+    /// Checks that the file system is mounted and works.
     fn check_mounted(&self) -> Result<(), PlatformError>;
 
-    /// The folder of its files while it is not mounted.
+    /// The backing folder, which holds the files while the file system is not mounted.
     fn content(&self) -> PathBuf;
 
     /// Sets the conditions. Random errors are drawn from `seed`.
     fn set_conditions(&self, conditions: DiskConditions, seed: u64);
 
-    /// Counters since it was created.
+    /// The counters since the device was created.
     fn counters(&self) -> DiskCounters;
 
     /// Makes everything durable.
@@ -42,7 +42,7 @@ pub trait Device: Send + Sync {
         None
     }
 
-    /// Reverts changes that were not synced, while it is not mounted.
+    /// Reverts changes that were not synced. The file system must not be mounted.
     fn lose_power(&self, unsynced: Unsynced) -> Result<PowerLoss, PlatformError>;
 
     /// The report of the latest power loss, if the device makes one.
@@ -58,6 +58,6 @@ pub trait Device: Send + Sync {
         Err(PlatformError::Unsupported(format!("the disks of this platform have no model {model}")))
     }
 
-    /// Unmounts it for good, and leaves the data directory at `data` beside the root.
+    /// Unmounts the file system for good, and leaves the data directory at `data` beside the root.
     fn remove(&self) -> Result<(), PlatformError>;
 }

@@ -16,7 +16,7 @@ const MAPPED_BYTES_MIN: libc::c_int = 4 << 20;
 /// The disks that can fail, by node.
 pub struct Disks {
     disks: BTreeMap<NodeId, Arc<Disk>>,
-    /// The reason why there are none.
+    /// The reason why there are no disks.
     missing: String,
 }
 

@@ -15,7 +15,7 @@ use super::state::Shared;
 use super::{DiskConditions, DiskCounters, DiskModel, LossReport, NameRule, PowerLoss, Unsynced};
 use crate::PlatformError;
 
-/// Most looks for the end of a write-back, which a node that keeps writing hides.
+/// Maximum number of polls for the end of a write-back, which never shows if a node keeps writing.
 const WRITE_BACK_ROUNDS_MAX: usize = 64;
 
 /// A file system, mounted until it is dropped.

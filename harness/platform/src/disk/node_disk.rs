@@ -24,7 +24,7 @@ use super::usage::{Usage, UsageMeter};
 use super::{DiskConditions, DiskCounters, DiskModel, LossReport, NameRule, PowerLoss, Unsynced};
 use crate::PlatformError;
 
-/// The content of the file of the harness on each disk.
+/// The content of the harness's probe file on each disk.
 pub(super) const DURABLE: &str = "durable";
 const FLEETING: &str = "written just before the power failed";
 
@@ -67,7 +67,7 @@ impl Disk {
         self.folder.join("disk/data")
     }
 
-    /// The same behind the file system, where no fault affects a reader.
+    /// The data directory in the backing folder, where no fault affects a reader.
     pub fn stored_data(&self) -> PathBuf {
         self.device.content().join("data")
     }
@@ -96,12 +96,13 @@ impl Disk {
         Ok(())
     }
 
-    /// Begins to measure its usage.
+    /// Begins to measure whether the node uses the disk.
     pub fn measure_usage(&self) {
         self.meter.lock().get_or_insert_default();
     }
 
-    /// Lets further changes prove this usage. [`Usage::Unused`] is for those of the harness.
+    /// Begins a phase in which any change to the disk proves the usage `phase`. Pass [`Usage::Unused`] for the
+    /// harness's own changes.
     pub fn begin_phase(&self, phase: Usage) {
         if let Some(meter) = self.meter.lock().as_mut()
             && let Some(changes) = self.device.changes()
@@ -120,7 +121,7 @@ impl Disk {
         self.device.set_model(model)
     }
 
-    /// The files, bytes and names that the latest power loss took.
+    /// The files, bytes and names that were lost in the latest power loss.
     pub fn last_loss(&self) -> Option<LossReport> {
         self.device.last_loss()
     }

@@ -26,9 +26,9 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-/// Pause between two looks at the caller of a late syncfs(2).
+/// The interval for polling whether the caller of a delayed syncfs(2) is still waiting.
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
-/// Pause between two looks at the callers of stuck fsyncs.
+/// The interval for polling whether the callers of stuck fsyncs were killed.
 const LOOK_FOR_KILLS: Duration = Duration::from_millis(20);
 
 /// State shared by the FUSE session, the thread for late fsyncs and the nemesis.
@@ -36,7 +36,7 @@ pub(super) struct Shared {
     state: Mutex<State>,
     /// Signalled when late fsyncs or their conditions change.
     changed: Condvar,
-    /// The start of the time of the disk.
+    /// The instant from which the disk's time counts.
     opened: Instant,
 }
 
@@ -58,7 +58,7 @@ pub(super) struct State {
 pub(super) struct OpenFile {
     pub(super) inode: Arc<Inode>,
     pub(super) file: Arc<File>,
-    /// Whether its next fsync reports that one through another descriptor has failed.
+    /// Whether the next fsync on this descriptor must report that an fsync through another descriptor has failed.
     has_error: bool,
 }
 
@@ -75,7 +75,7 @@ struct LateSync {
     number: u64,
     save: Save,
     moment: Moment,
-    /// The thread that waits for it.
+    /// The thread that waits for the fsync.
     caller: u32,
     reply: ReplyEmpty,
 }

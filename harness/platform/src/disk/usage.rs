@@ -7,16 +7,16 @@ pub enum Usage {
     /// Only the harness has changed the disk.
     #[default]
     Unused,
-    /// The node has changed it, but perhaps only while it started, as for a pid file.
+    /// The node has changed the disk, but perhaps only while it started, as for a pid file.
     AtStart,
-    /// The node has changed it after its start.
+    /// The node has changed the disk after its start.
     InService,
 }
 
 /// The usage of one disk so far.
 #[derive(Debug, Default)]
 pub(super) struct UsageMeter {
-    /// The usage that a change would prove now.
+    /// The usage that a change to the disk would prove in the current phase.
     phase: Usage,
     /// Number of changes at the beginning of the phase.
     changes: u64,

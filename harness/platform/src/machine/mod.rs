@@ -28,10 +28,11 @@ use crate::{NodeCommand, PlatformError};
 /// The folder for temporary files.
 pub const TMP: &str = "/tmp";
 const SHM: &str = "/dev/shm";
-/// In the namespaces of a run, /run is memory that ends with the run.
+/// A short path for the run's folder. In the namespaces of a run, /run is in memory and disappears with the run.
 const SHORT_RUN: &str = "/run/breakwater/run";
 
-/// The folder to which that path leads. Reading the link would take virtual time in a simulation.
+/// The folder to which `SHORT_RUN` leads. It is cached, because reading the link would take virtual time in a
+/// simulation.
 static LINKED_RUN: Mutex<Option<PathBuf>> = Mutex::new(None);
 
 /// Gives the folder of a run its short path. Requires the namespaces of the run.
@@ -68,7 +69,7 @@ fn node_folder(log: &Path) -> Option<&Path> {
 /// A folder that a node sees in place of one of the machine.
 #[derive(Debug)]
 pub struct OwnFolder {
-    /// Its absolute path for the harness.
+    /// The folder's absolute path, as the harness sees it.
     pub path: PathBuf,
     /// The entries of the machine's folder that the node sees too. Each has a mount point in `path`.
     pub shown: Vec<OsString>,

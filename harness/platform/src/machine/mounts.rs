@@ -23,8 +23,8 @@ use crate::{NodeCommand, NodeId, PlatformError};
 const SHARED_MEMORY: &str = "/run/shared-memory";
 /// The folder of the machine that is being covered, while the stub has it open as its stdin.
 const COVERED: &str = "/proc/self/fd/0";
-/// The distance between the first pids of two starts, and the starts after which they repeat. All
-/// stay below 32768, the lowest usual limit.
+/// The gap between the first pids of two starts of a node, and (below) the number of starts after which pids repeat.
+/// All stay below 32768, the lowest usual limit.
 const PIDS_OF_A_START: u32 = 1_000;
 const STARTS_OF_A_ROUND: u32 = 30;
 const NONE: Option<&CStr> = None;
@@ -53,7 +53,7 @@ struct ShortRun {
     around: CString,
 }
 
-/// An own folder, which covers one of the machine.
+/// A node's private folder, which is mounted over a folder of the machine.
 struct Cover {
     place: CString,
     own: CString,

@@ -15,12 +15,12 @@ use crate::{NodeCommand, find_program};
 /// Folders whose files name nothing temporary that a node needs, except for those in /usr/local.
 const OF_THE_SYSTEM: [&str; 8] =
     ["/bin", "/dev", "/lib", "/lib64", "/proc", "/sbin", "/sys", "/usr"];
-/// Most files that are read for one start, and the bytes at the beginning of each.
+/// Maximum number of files that are read for one start, and (below) of bytes that are read from each.
 const FILES_MAX: usize = 200;
 const BYTES_MAX: u64 = 64 << 10;
-/// Most files and folders that are looked at in the folder of a node.
+/// Maximum number of files and folders that are examined in the folder of a node.
 const OF_A_NODE_MAX: usize = 64;
-/// Most symbolic links in one path, and most bytes of a name, as in Linux.
+/// Maximum number of symbolic links in one path, and (below) of bytes in a name, as in Linux.
 const LINKS_MAX: usize = 40;
 const NAME_MAX: usize = 255;
 
@@ -53,7 +53,7 @@ impl NamedEntries {
         NamedEntries { here, search_path, unread: Vec::new(), ..named }
     }
 
-    /// The names of those in a folder.
+    /// The names of the named entries in the folder `place`.
     pub(super) fn below(&self, place: &str) -> Vec<OsString> {
         let names = self.entries.iter().filter_map(|entry| entry.strip_prefix(place).ok());
         names.map(|name| name.as_os_str().to_owned()).collect()
@@ -77,7 +77,7 @@ impl NamedEntries {
         }
     }
 
-    /// Before the first start, the folder has only the files that were written for the node.
+    /// Scans the folder of a node. Before the first start, it has only the files that were written for the node.
     fn add_node_folder(&mut self, log: &Path) {
         let folder = node_folder(log).filter(|_| !log.exists());
         let mut folders = Vec::from_iter(folder.map(Path::to_owned));
@@ -125,7 +125,7 @@ impl NamedEntries {
         }
     }
 
-    /// Takes each word for a path, for a program on the PATH, and for a file in `folder`.
+    /// Scans a script, and tries each word as a path, as a program on the PATH, and as a file in `folder`.
     fn add_script(&mut self, text: &str, folder: &Path) {
         self.add_mentioned(text);
         let mut folders = self.search_path.clone();
@@ -177,7 +177,7 @@ impl NamedEntries {
         }
     }
 
-    /// A socket is left out, because a server could not replace one that is left from earlier.
+    /// Records an entry. A socket is left out, because a server could not replace a stale one.
     fn note(&mut self, path: &Path) {
         let entry = path.ancestors().find(|step| step.parent().is_some_and(is_place));
         let entry = entry.filter(|entry| entry.file_name().is_some());
@@ -216,8 +216,8 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
     words.filter(|word| word.contains(char::is_alphanumeric) && !word.starts_with('-'))
 }
 
-/// The paths in `place` that a text may mean. A name may have any letters, so each one that is not
-/// usual in paths gives another end.
+/// The paths in `place` that a text may mean. A name may contain any character, so each character that is unusual in
+/// paths gives another possible end.
 fn mentioned<'a>(text: &'a str, place: &str) -> Vec<&'a str> {
     let mut paths = Vec::new();
     for (start, prefix) in text.match_indices(&format!("{place}/")) {

@@ -90,7 +90,7 @@ pub fn enter(options: &EnterOptions) -> Result<Entered, EnterError> {
     enter_keeping(options, &[])
 }
 
-/// The same, and these absolute paths stay reachable even if they are below /run.
+/// Like `enter`, but the absolute paths `needed` stay reachable even if they are below /run.
 pub fn enter_keeping(options: &EnterOptions, needed: &[PathBuf]) -> Result<Entered, EnterError> {
     let threads = thread_count().map_err(|error| PlatformError::os("count own threads", error))?;
     if threads != 1 {
@@ -157,7 +157,8 @@ pub(crate) fn furnish(needed: &[PathBuf]) -> Result<(), PlatformError> {
     Route::open()?.link_up("lo")
 }
 
-/// The lock of iptables is in /run, which an ordinary user cannot write. But drives are mounted there too.
+/// Mounts a private /run, because an ordinary user cannot write the iptables lock there. Keeps the `needed` paths,
+/// because drives are mounted there too.
 fn cover_run(needed: &[PathBuf]) -> io::Result<()> {
     let none: Option<&str> = None;
     let entries = needed

@@ -37,7 +37,7 @@ impl Namespaces {
         Namespaces::with_hosts(&Hosts::usual(nodes), fabric)
     }
 
-    /// The same for nodes with these addresses and names.
+    /// Like `new`, for nodes with these addresses and names.
     pub fn with_hosts(machines: &Hosts, fabric: FabricChoice) -> Result<Namespaces, PlatformError> {
         let topology = Arc::new(Topology::new(machines)?);
         hosts::add(machines)

@@ -28,7 +28,8 @@ pub(crate) const NODES_MAX: u16 = 64;
 const BRIDGE: &str = "br0";
 const HUB: u8 = 254;
 
-/// Chosen here, so that it need not be queried. Small numbers may belong to tunnels of the kernel.
+/// The interface index in each node, fixed here so that it need not be queried. Small numbers may belong to tunnels of
+/// the kernel.
 const NODE_INTERFACE: u32 = 77;
 /// The node's end of its cable.
 pub(crate) const NODE_INTERFACE_NAME: &str = "eth0";
@@ -37,15 +38,15 @@ const CABLES: u32 = 1000;
 /// The network of one node.
 #[derive(Debug)]
 pub(crate) struct NodeNetwork {
-    /// Its network namespace, which lives as long as this descriptor.
+    /// The node's network namespace, which lives as long as this descriptor.
     pub(crate) namespace: OwnedFd,
-    /// Its address.
+    /// The node's address.
     pub(crate) address: Ipv4Addr,
-    /// A socket in its namespace, for probes.
+    /// A socket in the node's namespace, for probes.
     pub(crate) probe_socket: UdpSocket,
     /// The bridge's end of the cable.
     pub(crate) cable: String,
-    /// The index of that interface.
+    /// The index of the interface `cable`.
     pub(crate) cable_index: u32,
 }
 

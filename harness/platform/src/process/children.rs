@@ -12,11 +12,11 @@ use procfs::process::{Process, Stat};
 use crate::wait::wait_readable;
 use crate::{NodeId, SignalledChild};
 
-/// Most processes that are followed at once; each takes a descriptor.
+/// Maximum number of processes that are tracked at once. Each takes a descriptor.
 const CHILDREN_MAX: usize = 256;
-/// Most different ends that are kept until they are taken.
+/// Maximum number of distinct child exits that are kept until the caller takes them.
 const ENDS_MAX: usize = 256;
-/// Most ancestors that are looked at.
+/// Maximum number of ancestors of a process that are examined.
 const DEPTH_MAX: usize = 64;
 /// Time in which a new process may execute another program, and so get another name.
 const YOUTH: Duration = Duration::from_secs(1);
@@ -100,7 +100,7 @@ impl Children {
         self.ends.extract_if(.., |end| end.node == node).map(|end| end.child).collect()
     }
 
-    /// None for a process of no node, and for one that has gone.
+    /// Begins to track a process. `None` if it belongs to no node, or is gone.
     fn open(&self, pid: i32) -> Option<Child> {
         let Stat { ppid: parent, comm: program, .. } = stat(pid)?;
         let node = self.node_of(parent)?;

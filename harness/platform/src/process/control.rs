@@ -63,7 +63,7 @@ struct Slot {
     status: Option<i32>,
     /// By default the name of the node.
     host_name: Option<String>,
-    /// The signal that its main process gets in place of SIGTERM for all.
+    /// The signal that only the main process gets, in place of SIGTERM for all processes of the node.
     stop_signal: Option<Signal>,
 }
 

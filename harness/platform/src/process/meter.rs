@@ -9,13 +9,13 @@ use super::tree::Tree;
 
 const PROC: &str = "/proc";
 
-/// It has a lock of its own, because a node's slot may be locked for seconds.
+/// Measures the resources of one node. It has a lock of its own, because a node's slot may be locked for seconds.
 #[derive(Debug, Default)]
 pub(super) struct Meter(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// None while the node is down.
+    /// The pid of the node's stub. `None` while the node is down.
     stub: Option<i32>,
     cpu: CpuMeter,
 }

@@ -17,11 +17,11 @@ const ARCHITECTURE: u32 = if cfg!(target_arch = "aarch64") { 0xc000_00b7 } else 
 const CALLS: [libc::c_long; 4] =
     [libc::SYS_sync, libc::SYS_syncfs, libc::SYS_wait4, libc::SYS_waitid];
 
-/// The end of the filter at which its calls arrive.
+/// The descriptor at which the system calls that the seccomp filter intercepts arrive.
 #[derive(Debug)]
 pub(super) struct Listener(OwnedFd);
 
-/// A call that waits for its answer.
+/// An intercepted system call that waits for the harness's response.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Call {
     id: u64,

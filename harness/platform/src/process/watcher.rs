@@ -23,7 +23,7 @@ use super::notifications::{Call, CallKind, Listener};
 use crate::disk::Disk;
 use crate::{NodeId, PlatformError, output};
 
-/// Time between two scans, for children that nobody waits for.
+/// The interval between two scans, which find the children that no process waits for.
 const SCAN_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The state of the thread, which ends when this is dropped.

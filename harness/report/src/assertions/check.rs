@@ -5,14 +5,14 @@ use workloads::checker::{Anomaly, Check, Verdict};
 use super::{Assertion, Assertions, Kind, NAME, Violation};
 use crate::words;
 
-/// Most violated assertions that the summary names, and most programs that an explanation names.
+/// Maximum number of violated assertions that the summary names, and of programs that an explanation names.
 const NAMED_MAX: usize = 5;
 const BUFFERED: &str = "a program that does not flush each line, as with the C++ SDK 0.4, can \
                         lose its assertion failures";
 
 impl Assertions {
-    /// Whether a program has evaluated an assertion, or may have. Any program may begin to, so such a run
-    /// gets the check even if its list lacks it.
+    /// Whether a program has evaluated an assertion, or may have. Any program can start to report assertions, so such a
+    /// run gets the check even if its checklist lacks it.
     pub fn are_reported(&self) -> bool {
         self.has_evaluations() || self.unread.is_some()
     }
@@ -70,13 +70,13 @@ impl Assertions {
         }
     }
 
-    /// That sentence, if violations may have been lost.
+    /// The sentence of `unevaluated`, as a warning, if violations may have been lost.
     pub(crate) fn warning(&self) -> Option<String> {
         self.unevaluated().filter(|_| !self.empty.is_empty() || self.torn > 0)
     }
 
-    /// A warning, and no reason for an unknown verdict: a program that evaluates nothing, or is killed
-    /// at its start, also leaves an empty file.
+    /// A warning about empty assertion files. They are no reason for an unknown verdict: a program that evaluates
+    /// nothing, or is killed at its start, also leaves an empty file.
     fn empty_files(&self) -> Option<String> {
         let first = self.empty.first()?;
         let files = match self.empty.len() - 1 {

@@ -20,9 +20,9 @@ pub const NAME: &str = "assertions";
 /// The assertions of a run.
 #[derive(Debug, Default)]
 pub struct Assertions {
-    /// By their names.
+    /// All assertions, by their names.
     all: BTreeMap<String, Assertion>,
-    /// Number of the violated ones.
+    /// Number of violated assertions.
     violated: usize,
     /// The first part of the files that was not read, and so may hide a violation.
     unread: Option<String>,
@@ -40,7 +40,8 @@ pub struct Assertion {
     kind: Kind,
     location: String,
     is_evaluated: bool,
-    /// The reports with each result. An `unreachable` that is reached counts as false.
+    /// Number of reports that the assertion was true, and (below) false. An `unreachable` that is reached counts as
+    /// false.
     times_true: u64,
     times_false: u64,
     violation: Option<Violation>,
@@ -58,11 +59,11 @@ enum Kind {
 /// The violations of one assertion.
 #[derive(Debug)]
 struct Violation {
-    /// The program of the first one that was read, such as `n2 (start 1)`.
+    /// The program of the first violation that was read, such as `n2 (start 1)`.
     program: String,
     /// The number of that program, if it is a test command.
     command: Option<u64>,
-    /// Its details, such as `term = 4`.
+    /// The details of the first violation, such as `term = 4`.
     details: Vec<String>,
     other_programs: BTreeSet<String>,
 }
@@ -85,22 +86,22 @@ impl Assertion {
         &self.location
     }
 
-    /// The number of reports that it was true.
+    /// The number of reports that the assertion was true.
     pub fn times_true(&self) -> u64 {
         self.times_true
     }
 
-    /// The number of reports that it was false.
+    /// The number of reports that the assertion was false.
     pub fn times_false(&self) -> u64 {
         self.times_false
     }
 
-    /// Whether it must be true in some run, and may be false.
+    /// Whether this is a `sometimes` assertion, which must be true in some run, and may be false.
     pub fn is_sometimes(&self) -> bool {
         self.kind == Kind::Sometimes
     }
 
-    /// Whether it makes the run invalid.
+    /// Whether the assertion makes the run invalid.
     pub fn is_violated(&self) -> bool {
         self.violation.is_some()
     }

@@ -12,14 +12,14 @@ use serde_json::Value;
 use super::{Assertion, Assertions, Kind, NAME, Violation};
 use crate::words;
 
-/// Most bytes that are read of a line, of a file, and of all files.
+/// Maximum number of bytes that are read of a line, and (below) of a file and of all files.
 const LINE_MAX: u64 = 4 << 20;
 pub(super) const FILE_MAX: u64 = 64 << 20;
 const TOTAL_MAX: u64 = 512 << 20;
-/// Most assertions that are kept. Violated ones have their own limit, so that none is displaced.
+/// Maximum number of assertions that are kept. Violated ones have their own limit, so that none is displaced.
 pub(super) const ASSERTIONS_MAX: usize = 10_000;
 const VIOLATED_MAX: usize = 50;
-/// Most details of a violation, and most characters of a message, a location or a detail.
+/// Maximum number of details per violation, and (below) of characters in a message, a location or a detail.
 const DETAILS_MAX: usize = 12;
 const MESSAGE_MAX: usize = 200;
 const DETAIL_MAX: usize = 2_000;
@@ -58,7 +58,7 @@ impl Assertions {
         Assertions::read_files(run, &|_| true)
     }
 
-    /// The same for the files with the wanted names, such as `n1-command-7.jsonl`.
+    /// Like `read`, but only reads the files with the wanted names, such as `n1-command-7.jsonl`.
     pub fn read_files(run: &Path, is_wanted: &dyn Fn(&str) -> bool) -> Assertions {
         let mut assertions = Assertions::default();
         let folder = run.join(NAME);
@@ -218,8 +218,8 @@ fn entry(line: &[u8]) -> serde_json::Result<Option<Entry>> {
     serde_json::from_str::<Line>(&line).map(|line| line.antithesis_assert)
 }
 
-/// Replaces the escapes of half a character, which `serde_json` refuses. Python writes them for bytes
-/// that are not UTF-8.
+/// Replaces the escapes of lone surrogates, which `serde_json` refuses. Python writes them for bytes that are not
+/// UTF-8.
 fn without_lone_surrogates(line: &str) -> String {
     const ESCAPE_LENGTH: usize = r"\ud800".len();
     let unit = |text: &str| u16::from_str_radix(text.strip_prefix(r"\u")?.get(..4)?, 16).ok();
@@ -240,7 +240,7 @@ fn without_lone_surrogates(line: &str) -> String {
     mended + rest
 }
 
-/// Such as `src/log.rs:41 in append`.
+/// Formats a location, such as `src/log.rs:41 in append`.
 fn location(location: &Value) -> String {
     let part = |name: &str| location[name].as_str().filter(|part| !part.is_empty());
     let mut place = part("file").unwrap_or_default().to_owned();
@@ -253,7 +253,7 @@ fn location(location: &Value) -> String {
     text(place.trim_start(), DETAIL_MAX)
 }
 
-/// Such as `term = 4`, for each field.
+/// Formats each field, such as `term = 4`.
 fn details(details: &Value) -> Vec<String> {
     let line = |name: &str, value: &Value| text(&format!("{name} = {value}"), DETAIL_MAX);
     match details {

@@ -23,14 +23,14 @@ use crate::latency::base64_encode;
 use crate::operations::{TimedOperation, pair};
 use crate::words;
 
-/// Most operations on the page, and most bytes for them.
+/// Maximum number of operations on the page, and (below) of bytes for them.
 const OPERATIONS_MAX: usize = 50_000;
 const BYTES_MAX: usize = 1_000_000;
 /// Longest error in characters.
 const ERROR_MAX: usize = 80;
 /// Longest value in characters.
 const VALUE_MAX: usize = 40;
-/// Most lanes; operations of further lanes are left out.
+/// Maximum number of lanes. Operations of further lanes are left out.
 const LANES_MAX: usize = 256;
 
 /// The section; empty without operations. `marked` are the operations of the counterexample.

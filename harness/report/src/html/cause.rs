@@ -1,5 +1,5 @@
-//! The sections about the cause: the code at which faults struck, the difference between failing and
-//! good futures, and sequence diagrams of the nodes.
+//! The sections about the cause: the code at which faults fired, the difference between failing and passing branches,
+//! and sequence diagrams of the nodes.
 
 use maud::{Markup, html};
 
@@ -13,7 +13,7 @@ const MANY_LANES: u32 = 6;
 const HEIGHT: u32 = 20;
 /// Number of callers that stand beside an event.
 const CALLERS: usize = 4;
-/// Most characters of a function's name.
+/// Maximum length of a function's name, in characters.
 const NAME_MAX: usize = 160;
 
 /// Renders the sections.
@@ -21,7 +21,7 @@ pub fn cause(trace: &Trace) -> Markup {
     html! { (places(trace)) (course(trace)) }
 }
 
-/// The code at which faults struck, and the files that they took.
+/// The code at which faults fired, and the files that lost data.
 fn places(trace: &Trace) -> Markup {
     html! {
         @if !trace.strikes.is_empty() {
@@ -34,7 +34,7 @@ fn places(trace: &Trace) -> Markup {
     }
 }
 
-/// The futures and the diagrams.
+/// The comparison of the branches, and the sequence diagrams.
 fn course(trace: &Trace) -> Markup {
     html! {
         @if let Some(found) = &trace.contrast { (contrast(found)) }

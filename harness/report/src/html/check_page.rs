@@ -1,5 +1,4 @@
-//! The page about one judged history: the verdict, the counterexamples, and facts about the
-//! history.
+//! The page about one checked history: the verdict, the counterexamples, and facts about the history.
 
 use std::collections::BTreeSet;
 

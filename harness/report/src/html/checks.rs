@@ -52,7 +52,7 @@ pub(super) fn badges(results: &Results) -> Markup {
     }
 }
 
-/// The table is never folded, because any row can be the reason for the verdict.
+/// The table of checks. It is never folded, because any row can be the reason for the verdict.
 pub(super) fn section(results: &Results) -> Markup {
     let groups = groups(results);
     html! {

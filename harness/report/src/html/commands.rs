@@ -10,7 +10,7 @@ use crate::assertions::Assertions;
 use crate::commands::{executions, outputs};
 use crate::{shown, words};
 
-/// Most executions of one command whose output is on the page. Those that failed come first.
+/// Maximum number of executions of one command whose output is on the page. Those that failed come first.
 const EXECUTIONS_MAX: usize = 12;
 const LINES_MAX: usize = 40;
 

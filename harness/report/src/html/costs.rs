@@ -21,9 +21,9 @@ const PANELS: [(Cost, &str); 5] = [
 ];
 const HEADING: f64 = 26.0;
 const HEIGHT: f64 = 54.0;
-/// The lines of the nodes differ without their colours too.
+/// Dash patterns, so that the lines of the nodes can be told apart without colours.
 const DASHES: [&str; 5] = ["none", "8 3", "2 3", "10 3 2 3", "4 6"];
-/// A line with more samples shows the highest of several.
+/// Maximum number of points in a line. With more samples, each point shows the highest of several.
 const POINTS_MAX: usize = 400;
 
 struct Point {

@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use crate::html::{ReportInput, fold};
 use crate::{disk_losses, shown};
 
-/// Most rows of the table; the rest is only in `schedule.jsonl`.
+/// Maximum number of rows in the table. The rest is only in `schedule.jsonl`.
 const ROWS_MAX: usize = 200;
 
 pub(crate) fn section(input: &ReportInput<'_>) -> Markup {

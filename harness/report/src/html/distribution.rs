@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use maud::{Markup, html};
 
 use crate::html::plot::{Frame, LatencyScale, Size, colours, px};
-use crate::metrics::{DueOperation, Measurement, Percentile, Phase, Row};
+use crate::metrics::{Measurement, Percentile, Phase, Row, ScheduledOperation};
 use crate::numbers::FaultWindow;
 use crate::words;
 
@@ -17,7 +17,7 @@ const POINTS: u32 = 60;
 const NINES: [&str; 6] = ["p0", "p90", "p99", "p99.9", "p99.99", "p99.999"];
 /// Dash patterns, so that curves can be told apart without colours.
 const DASHES: [&str; 7] = ["none", "6 3", "2 2", "8 3 2 3", "12 4", "4 4", "1 3"];
-/// The least height of all histograms together, and of each.
+/// The minimum height of all histograms together, and (below) of each.
 const HEIGHT_MIN: f64 = 250.0;
 const HISTOGRAM_HEIGHT_MIN: f64 = 46.0;
 /// The room for "not served": a column of the histograms, and a band above the curves.
@@ -53,8 +53,9 @@ pub(super) fn figures(
 ) -> Markup {
     let colours = colours(faults);
     let all = Vec::from_iter(rows.iter().zip(DASHES.iter().cycle()).map(|(row, dashes)| {
-        let mut served =
-            Vec::from_iter(measurement.in_scope(&row.scope).filter_map(DueOperation::latency));
+        let mut served = Vec::from_iter(
+            measurement.in_scope(&row.scope).filter_map(ScheduledOperation::latency),
+        );
         served.sort_unstable();
         let class = match &row.scope.phase {
             Phase::All | Phase::UnderFault => "whole".to_owned(),

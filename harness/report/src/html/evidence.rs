@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::words;
 
-/// Longest text; the rest is only in `schedule.jsonl`.
+/// Maximum length of a text. The rest is only in `schedule.jsonl`.
 const CHARACTERS_MAX: usize = 2_000;
 
 /// Renders a sentence in which backticks mark code.

@@ -11,9 +11,9 @@ use crate::numbers::FaultWindow;
 use crate::words;
 
 const ROW: f64 = 21.0;
-/// A name begins at most so many pixels before its bar.
+/// Maximum distance in pixels by which a name may begin before its bar.
 const SHIFT_MAX: f64 = 60.0;
-/// Most rows of full descriptions, and of short labels.
+/// Maximum number of rows for full descriptions, and (below) for short labels.
 const DESCRIPTION_ROWS_MAX: usize = 2;
 const LABEL_ROWS_MAX: usize = 2;
 
@@ -37,7 +37,7 @@ impl<'a> FaultLanes<'a> {
             .unwrap_or_else(|| Self::by_kind(frame, windows))
     }
 
-    /// None if the names do not fit into so many rows.
+    /// Lays out lanes with named faults. `None` if the names do not fit into the allowed number of rows.
     fn named(
         frame: &Frame,
         windows: &'a [FaultWindow],
@@ -76,7 +76,7 @@ impl<'a> FaultLanes<'a> {
         self.rows.iter().max().map_or(0.0, |last| ROW * (last + 1) as f64) + 6.0
     }
 
-    /// The shades reach down to the bottom of `frame`.
+    /// Draws the lanes. The shaded areas reach down to the bottom of `frame`.
     pub(super) fn draw(&self, frame: &Frame) -> Markup {
         let colours = colours(self.windows);
         html! {

@@ -17,7 +17,7 @@ pub(crate) struct Lanes<'a> {
     pub(crate) id: &'a str,
     /// The content in a sentence.
     pub(crate) title: &'a str,
-    /// A textual adapter file of the drawing.
+    /// A textual description of the drawing.
     pub(crate) explanation: &'a [String],
     pub(crate) operations: &'a [CounterexampleOperation],
     /// The steps of an order, which are numbered.

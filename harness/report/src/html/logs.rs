@@ -11,10 +11,10 @@ use crate::node_log::{Level, LogLine};
 use crate::words;
 
 const LANE: f64 = 20.0;
-/// Most lines in the table.
+/// Maximum number of log lines in the table.
 const TABLE_MAX: usize = 600;
 
-/// The drawing extends beyond the last operation by at most one part in this many of the run.
+/// The drawing extends beyond the last operation by at most the run's length divided by this number.
 const STOPPING_SHARE: u64 = 20;
 
 /// The section; empty without roles and log lines.
@@ -76,7 +76,7 @@ fn class(level: Level) -> &'static str {
     }
 }
 
-/// Lines of one level that fall on the same spot share the mark of the first.
+/// Draws the roles and the log lines. Lines of one level that fall on the same spot share the mark of the first.
 fn drawing(input: &ReportInput<'_>, frame: Frame, nodes: &[&str]) -> Markup {
     const SPOT: f64 = 3.0;
     let faults = FaultLanes::new(&frame, &input.results.fault_windows);
@@ -101,7 +101,7 @@ fn drawing(input: &ReportInput<'_>, frame: Frame, nodes: &[&str]) -> Markup {
     frame.chart("Log lines of each node over time", body)
 }
 
-/// Each level has its own shape.
+/// The mark for a log line. Each level has its own shape.
 fn mark(level: Level, x: f64, y: f64) -> String {
     let (x, top) = (px(x), px(y + 4.0));
     match level {

@@ -19,7 +19,7 @@ const HEADING: f64 = 22.0;
 const LOAD_HEIGHT: f64 = 52.0;
 /// The classes of the layers of the load, from the bottom.
 const LAYERS: [&str; 3] = ["unserved", "dropped", "served"];
-/// A bar of the load is at least so many pixels wide, and has at least so many operations on average.
+/// A bar of the load is at least this many pixels wide. Below: its minimum average number of operations.
 const BAR_WIDTH_MIN: f64 = 3.0;
 const BAR_OPERATIONS_MIN: usize = 20;
 
@@ -91,7 +91,7 @@ impl Chart<'_> {
         last.chart("Faults, latency, load and leader over time", body)
     }
 
-    /// Stacked bars of the due operations.
+    /// Stacked bars of the scheduled operations.
     fn load(&self, frame: &Frame) -> Markup {
         let Measurement { operations, metrics, .. } = self.measurement;
         let width = frame.x(metrics.load_end) - frame.left;
@@ -154,7 +154,7 @@ fn violation_mark(frame: &Frame, span: &Range<u64>) -> Markup {
     }
 }
 
-/// The main metrics, and how to read the chart. A figure that the run lacks is left out.
+/// The main metrics, and how to read the chart. A metric that the run lacks is left out.
 pub(super) fn main_metrics(metrics: &Metrics) -> Markup {
     let Some(whole) = metrics.row(&Scope::default()) else { return html! {} };
     let of_class = |operations| metrics.row(&Scope::new(Phase::All, operations));

@@ -38,7 +38,7 @@ struct Part {
     body: Markup,
 }
 
-/// The same with the metrics of the run, and the trace and the output of commands in its folder.
+/// Like `render`, but with the metrics of the run, and the trace and the command output in its folder.
 pub(crate) fn render_with(
     input: &ReportInput<'_>,
     measurement: &Measurement<'_>,
@@ -90,7 +90,7 @@ pub(crate) fn render_with(
     document(&title, STYLE, &[COPY_SCRIPT, OPERATIONS_SCRIPT].concat(), body)
 }
 
-/// The chart stands beside the first violation, so that a long explanation cannot push it down.
+/// The top of the page. The chart stands beside the first violation, so that a long explanation cannot push it down.
 fn first_screen(
     input: &ReportInput<'_>,
     measurement: &Measurement<'_>,
@@ -130,7 +130,7 @@ fn summary(input: &ReportInput<'_>) -> Markup {
     html! { p.summary { (evidence::prose(&shown::line(&input.results.summary))) } }
 }
 
-/// What a reader must know before trusting the metrics.
+/// The caveats that a reader must know before trusting the metrics.
 fn caveats(input: &ReportInput<'_>, notes: &[String]) -> Markup {
     // Virtual time does not pass while a program computes.
     let is_slowed = input.run.world == "real" && input.run.host["optimised"] == false;

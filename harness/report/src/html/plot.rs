@@ -63,7 +63,7 @@ impl Frame {
         Frame { size, width, left: 52.0, right: width - 4.0, top: 0.0, bottom: 0.0, from: 0, to: 1 }
     }
 
-    /// The same with a time axis.
+    /// This frame with a time axis from `from` to `to`.
     pub(crate) fn during(self, from: u64, to: u64) -> Frame {
         Frame { from, to: to.max(from + 1), ..self }
     }

@@ -1,4 +1,4 @@
-//! The faults beside a history that is judged without a run.
+//! The faults that are shown beside a history which is checked without a run.
 
 use std::ops::Range;
 
@@ -9,9 +9,9 @@ use crate::html::fold;
 use crate::numbers::FaultWindow;
 use crate::{shown, words};
 
-/// The events before a counterexample that are shown with it. Jepsen records each act twice.
+/// Number of nemesis events before a counterexample that are shown with it. Jepsen records each action twice.
 const BEFORE: usize = 4;
-/// Most rows of a table.
+/// Maximum number of rows in a table.
 const ROWS_MAX: usize = 2_000;
 
 /// What is known about the faults during a history.

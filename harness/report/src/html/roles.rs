@@ -13,7 +13,7 @@ use crate::results::{NodeRole, RoleSample};
 use crate::words;
 
 pub(super) const LANE: f64 = 20.0;
-/// The least width of a bar in the lane of a node.
+/// The minimum width of a bar in the lane of a node.
 const SPOT: f64 = 2.0;
 /// Samples further apart than this leave a gap.
 const GAP_MAX: u64 = 2_000_000_000;

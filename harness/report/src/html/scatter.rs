@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 use maud::{Markup, html};
 
 use crate::html::plot::{Frame, LatencyScale};
-use crate::metrics::{DueOperation, Outcome};
+use crate::metrics::{Outcome, ScheduledOperation};
 
 /// Beyond this number of operations, a spot is two pixels wide.
 const FINE_MAX: usize = 50_000;
@@ -28,7 +28,7 @@ impl Series {
         [Series::Refused, Series::Read, Series::Write, Series::Failed, Series::Unknown];
 
     /// None for an operation that was never sent.
-    pub(super) fn of(operation: &DueOperation<'_>) -> Option<Series> {
+    pub(super) fn of(operation: &ScheduledOperation<'_>) -> Option<Series> {
         match operation.outcome {
             Outcome::Ok if operation.is_write => Some(Series::Write),
             Outcome::Ok => Some(Series::Read),
@@ -49,7 +49,7 @@ impl Series {
         }
     }
 
-    /// Its sign and its name.
+    /// The legend entry of the series: its mark and its name.
     pub(super) fn legend(self) -> Markup {
         match self {
             Series::Read => html! { b { "●" } " read" },
@@ -114,7 +114,11 @@ impl Spots {
 }
 
 /// An operation that was not served is drawn at the time for which its client waited.
-pub(super) fn draw(frame: &Frame, scale: LatencyScale, operations: &[DueOperation<'_>]) -> Markup {
+pub(super) fn draw(
+    frame: &Frame,
+    scale: LatencyScale,
+    operations: &[ScheduledOperation<'_>],
+) -> Markup {
     let mut all = Series::ALL.map(|series| Spots::new(series, frame, operations.len()));
     for operation in operations {
         if let Some(series) = Series::of(operation) {

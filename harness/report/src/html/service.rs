@@ -9,7 +9,7 @@ use crate::metrics::{
 };
 use crate::{shown, words};
 
-/// The percentiles that are given of the served operations alone.
+/// The percentiles that are also shown for the served operations alone.
 const OF_SERVED: [Percentile; 3] = [Percentile::P50, Percentile::P99, Percentile::MAX];
 
 pub(super) fn latency(input: &ReportInput<'_>, measurement: &Measurement<'_>) -> Markup {
@@ -60,7 +60,8 @@ pub(super) fn latency(input: &ReportInput<'_>, measurement: &Measurement<'_>) ->
     }
 }
 
-/// Without faults the quiet time is the whole run, and with one kind "during faults" is that kind.
+/// Whether `phase` duplicates another: without faults the quiet time is the whole run, and with one kind of fault
+/// "during faults" is that kind.
 fn repeats_another(metrics: &Metrics, phase: &Phase) -> bool {
     match phase {
         Phase::Quiet => metrics.faults.is_empty(),

@@ -1,4 +1,4 @@
-//! The hard questions of a run: changes of leader, and operations at nodes that were in trouble.
+//! Counts the hard situations in a run: leader changes, and operations sent to nodes that were in trouble.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,7 +7,7 @@ use std::ops::Range;
 use record::NodeId;
 use serde::{Deserialize, Serialize};
 
-use super::{DueOperation, FaultMetrics, Outcome, leader_of};
+use super::{FaultMetrics, Outcome, ScheduledOperation, leader_of};
 use crate::results::{RoleSample, elections};
 use crate::words;
 
@@ -20,7 +20,7 @@ pub struct Sent {
     pub writes: u64,
 }
 
-/// The situations on which a valid verdict rests. Its text is a line of the summary.
+/// Counts the hard situations that a run has tested, on which a valid verdict rests. Shown as a line of the summary.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Asked {
     /// The number of times that another node became the leader; none if no single leader was seen.
@@ -37,7 +37,7 @@ type Spans = BTreeMap<String, Vec<Range<u64>>>;
 
 impl Asked {
     pub(super) fn new<'s, 'a: 's>(
-        operations: impl Iterator<Item = &'s DueOperation<'a>> + Clone,
+        operations: impl Iterator<Item = &'s ScheduledOperation<'a>> + Clone,
         faults: &[FaultMetrics],
         roles: &[RoleSample],
     ) -> Asked {
@@ -85,7 +85,7 @@ fn deposed(faults: &[FaultMetrics], roles: &[RoleSample]) -> Spans {
 }
 
 fn count<'s, 'a: 's>(
-    operations: impl Iterator<Item = &'s DueOperation<'a>>,
+    operations: impl Iterator<Item = &'s ScheduledOperation<'a>>,
     mut spans: Spans,
 ) -> Sent {
     for spans in spans.values_mut() {

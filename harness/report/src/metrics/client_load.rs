@@ -4,17 +4,16 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::phases::Situation;
-use super::{DueOperation, LoadRecord, Outcome, Pacing};
+use super::{LoadRecord, Outcome, Pacing, ScheduledOperation};
 
-/// Sets the time for which each operation would queue even if no answer took longer than usual: the
-/// median without a fault. Returns the share of their time for which such answers keep the clients
-/// busy. From 1 on they cannot send the rate.
+/// Sets the time for which each operation would queue in its client even if every response took the fault-free median.
+/// Returns the clients' utilisation with such responses. From 1 on they cannot sustain the rate.
 pub(super) fn assess(
-    operations: &mut [DueOperation<'_>],
+    operations: &mut [ScheduledOperation<'_>],
     situations: &[Situation],
     load: &LoadRecord,
 ) -> f64 {
-    let is_usual = |operation: &&DueOperation<'_>| {
+    let is_usual = |operation: &&ScheduledOperation<'_>| {
         operation.outcome.is_served() && situations[operation.situation] == Situation::Quiet
     };
     let mut answers = Vec::from_iter(operations.iter().filter(is_usual).map(|it| it.end - it.sent));

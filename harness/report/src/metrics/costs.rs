@@ -6,12 +6,12 @@ use std::ops::Range;
 
 use resources::{Sample, Used};
 
-use super::{DueOperation, Measurement};
+use super::{Measurement, ScheduledOperation};
 use crate::words;
 
 /// The file of a run with its costs. `results.json` lacks them, because no seed repeats a CPU time.
 pub(crate) const FILE: &str = "costs.json";
-/// With fewer operations, those at the edges of the measured time would distort a cost per operation.
+/// Minimum number of operations for a cost per operation. With fewer, those at the edges of the period distort it.
 const OPERATIONS_MIN: usize = 20;
 
 /// A metric with one value for a run.
@@ -19,15 +19,15 @@ const OPERATIONS_MIN: usize = 20;
 pub enum Cost {
     /// Served operations per second.
     Throughput,
-    /// Nanoseconds of all nodes for each served operation.
+    /// CPU nanoseconds of all nodes for each served operation.
     Cpu,
-    /// The peak of any node, in bytes.
+    /// The peak memory of any node, in bytes.
     Memory,
-    /// The peak of any node.
+    /// The peak number of open files of any node.
     Files,
-    /// The peak of any node.
+    /// The peak number of threads of any node.
     Threads,
-    /// The peak of any node, in bytes.
+    /// The peak size of any node's data directory, in bytes.
     Data,
     /// The syncs of all nodes for each served write.
     Syncs,
@@ -35,7 +35,7 @@ pub enum Cost {
     Written,
     /// The messages of all nodes for each served operation.
     Messages,
-    /// The bytes of those messages.
+    /// The bytes that all nodes send for each served operation.
     Sent,
 }
 
@@ -57,7 +57,7 @@ impl fmt::Display for Cost {
 }
 
 impl Cost {
-    /// In the order of a report.
+    /// All costs, in the order of a report.
     pub const ALL: [Cost; 10] = [
         Cost::Throughput,
         Cost::Cpu,
@@ -71,7 +71,7 @@ impl Cost {
         Cost::Sent,
     ];
 
-    /// Whether it is the highest value of any node, and no ratio.
+    /// Whether this cost is the highest value of any node, and not a ratio.
     pub fn is_peak(self) -> bool {
         matches!(self, Cost::Memory | Cost::Files | Cost::Threads | Cost::Data)
     }
@@ -92,7 +92,7 @@ impl Cost {
         }
     }
 
-    /// The number in a node's sample from which it is made.
+    /// The number in a node's sample from which this cost is computed.
     pub(crate) fn reading(self, used: &Used) -> Option<u64> {
         Some(match self {
             Cost::Throughput => return None,
@@ -131,7 +131,7 @@ struct Answer {
 
 impl Served {
     pub(super) fn new<'a, 'b: 'a>(
-        operations: impl Iterator<Item = &'a DueOperation<'b>>,
+        operations: impl Iterator<Item = &'a ScheduledOperation<'b>>,
     ) -> Served {
         let served = operations.filter(|it| it.outcome.is_served());
         let mut answers = Vec::from_iter(served.map(|it| Answer {

@@ -1,4 +1,4 @@
-//! The operations that were due: those of the history, and those that clients dropped.
+//! The scheduled ("due") operations: those of the history, and those that clients dropped.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
@@ -17,7 +17,7 @@ use crate::effects::RunEffects;
 use crate::operations::{TimedOperation, pair};
 use crate::results::RunInfo;
 
-/// Most entries for dropped operations. Beyond that, one entry stands for several operations.
+/// Maximum number of entries for dropped operations. Beyond that, one entry stands for several operations.
 const DROPPED_ENTRIES_MAX: u64 = 200_000;
 
 /// The end of an operation, as its client saw it.
@@ -28,7 +28,7 @@ pub enum Outcome {
     Ok,
     /// Served with a correct "no", such as a `cas` that found another value.
     Refused,
-    /// Not served and without effect: it was turned away, or it is a read that timed out.
+    /// Not served and without effect: the operation was rejected, or is a read that timed out.
     Failed,
     /// Not served, and it may have taken effect.
     Unknown,
@@ -43,10 +43,10 @@ impl Outcome {
     }
 }
 
-/// An operation that was due during the load.
+/// An operation that was scheduled during the load, whether it was sent or not.
 #[derive(Debug, Clone)]
-pub struct DueOperation<'a> {
-    /// The time at which the schedule wanted it sent.
+pub struct ScheduledOperation<'a> {
+    /// The time at which the operation was scheduled to be sent.
     pub due: u64,
     /// The time of its completion; `due` if it was dropped.
     pub end: u64,
@@ -73,16 +73,16 @@ pub struct DueOperation<'a> {
     pub(super) may_have_waited: bool,
     /// The part of the time before `sent` in which its client was starting.
     pub(super) start_of_client: u64,
-    /// Whether it counts as refused although its client did not say so.
+    /// Whether the operation counts as refused although its client did not mark it so.
     pub(super) is_presumed: bool,
     /// For a served read after an outage of all nodes: the function that the read replaced, and whether
     /// that function is a write.
     pub(super) replaced: Option<(&'a str, bool)>,
-    /// Its position in `Measurement::situations`.
+    /// The index of the operation's situation in `Measurement::situations`.
     pub(super) situation: usize,
 }
 
-impl DueOperation<'_> {
+impl ScheduledOperation<'_> {
     /// Its latency; none if it was not served.
     pub fn latency(&self) -> Option<u64> {
         self.outcome.is_served().then_some(self.waited)
@@ -90,10 +90,10 @@ impl DueOperation<'_> {
 }
 
 pub(super) struct Due<'a> {
-    /// In the order of their due times.
-    pub(super) operations: Vec<DueOperation<'a>>,
+    /// The operations, in the order of their scheduled times.
+    pub(super) operations: Vec<ScheduledOperation<'a>>,
     /// The operations whose times say nothing about the system, because the harness was stalled.
-    pub(super) left_out: Vec<DueOperation<'a>>,
+    pub(super) left_out: Vec<ScheduledOperation<'a>>,
 }
 
 /// `reads` are unfamiliar functions that count as reads.
@@ -109,10 +109,12 @@ pub(super) fn operations<'a>(
         let meets = |pause: &Range<u64>| pause.start <= operation.end && operation.due < pause.end;
         pauses.get(&operation.client).is_none_or(|pauses| !pauses.iter().any(meets))
     });
-    let left_out =
-        Vec::from_iter(operations.extract_if(.., |&mut DueOperation { due, end, .. }| {
+    let left_out = Vec::from_iter(operations.extract_if(
+        ..,
+        |&mut ScheduledOperation { due, end, .. }| {
             load.stalled(due..due + 1) > 0 || 2 * load.stalled(due..end) > end - due
-        }));
+        },
+    ));
     operations.sort_by_key(|operation| operation.due);
     remove_starts_of_clients(&mut operations, load);
     // Without the number of clients, the operation that another waited for is not known.
@@ -138,7 +140,11 @@ fn client_pauses(recording: Recording<'_>) -> BTreeMap<usize, Vec<Range<u64>>> {
     pauses
 }
 
-fn sent<'a>(recording: Recording<'a>, load: &LoadRecord, reads: &[&str]) -> Vec<DueOperation<'a>> {
+fn sent<'a>(
+    recording: Recording<'a>,
+    load: &LoadRecord,
+    reads: &[&str],
+) -> Vec<ScheduledOperation<'a>> {
     let effects = RunEffects::of_run(recording.run);
     let held = BTreeSet::from_iter(&load.held);
     let workloads = workloads_of_clients(recording.run);
@@ -156,7 +162,7 @@ fn sent<'a>(recording: Recording<'a>, load: &LoadRecord, reads: &[&str]) -> Vec<
         let workload = workloads.get(client).copied();
         let effect = effects.of(workload.unwrap_or(&recording.run.workload)).of(f, value);
         let is_write = effect.map_or(!reads.contains(&f.as_str()), |it| it != Effect::Read);
-        DueOperation {
+        ScheduledOperation {
             due,
             end,
             outcome: match operation.outcome() {
@@ -234,27 +240,37 @@ pub(super) fn without_numbers(error: &str) -> String {
     error.replace(|sign: char| sign.is_ascii_digit(), "")
 }
 
-/// Names the operations that were due but never generated. They repeat, for each client, the
+/// Assigns functions to the operations that were scheduled but never generated. They repeat, for each client, the
 /// functions that the workload gave that client.
 struct Mix<'s, 'a> {
-    of_clients: BTreeMap<(usize, Option<bool>), VecDeque<&'s DueOperation<'a>>>,
+    of_clients: BTreeMap<(usize, Option<bool>), VecDeque<&'s ScheduledOperation<'a>>>,
 }
 
 impl<'a> Mix<'_, 'a> {
     /// This operation with the next function of its client. `is_write` is none if that is not known.
-    fn rename(&mut self, operation: &DueOperation<'a>, is_write: Option<bool>) -> DueOperation<'a> {
+    fn rename(
+        &mut self,
+        operation: &ScheduledOperation<'a>,
+        is_write: Option<bool>,
+    ) -> ScheduledOperation<'a> {
         let Some(mix) = self.of_clients.get_mut(&(operation.client, is_write)) else {
-            return DueOperation { is_write: is_write.unwrap_or(operation.is_write), ..*operation };
+            return ScheduledOperation {
+                is_write: is_write.unwrap_or(operation.is_write),
+                ..*operation
+            };
         };
         mix.rotate_left(1);
-        let DueOperation { f, is_write, is_unfamiliar, .. } = *mix[0];
-        DueOperation { f, is_write, is_unfamiliar, ..*operation }
+        let ScheduledOperation { f, is_write, is_unfamiliar, .. } = *mix[0];
+        ScheduledOperation { f, is_write, is_unfamiliar, ..*operation }
     }
 }
 
-/// Adds the dropped operations. A read that replaced an operation after an outage of all nodes, and
-/// was not served, counts as that operation: otherwise no write would be due while all nodes are down.
-fn with_unsent<'a>(sent: &[DueOperation<'a>], load: &LoadRecord) -> Vec<DueOperation<'a>> {
+/// Adds the dropped operations. A read that replaced an operation after an outage of all nodes, and was not served,
+/// counts as that operation: otherwise no write would be scheduled while all nodes are down.
+fn with_unsent<'a>(
+    sent: &[ScheduledOperation<'a>],
+    load: &LoadRecord,
+) -> Vec<ScheduledOperation<'a>> {
     let first_reads = BTreeSet::from_iter(&load.first_reads);
     let mut mix = Mix { of_clients: BTreeMap::new() };
     for generated in sent.iter().filter(|operation| !first_reads.contains(&operation.due)) {
@@ -268,7 +284,9 @@ fn with_unsent<'a>(sent: &[DueOperation<'a>], load: &LoadRecord) -> Vec<DueOpera
         }
         let renamed = mix.rename(operation, None);
         match operation.outcome.is_served() {
-            true => DueOperation { replaced: Some((renamed.f, renamed.is_write)), ..*operation },
+            true => {
+                ScheduledOperation { replaced: Some((renamed.f, renamed.is_write)), ..*operation }
+            }
             false => renamed,
         }
     }));
@@ -281,10 +299,10 @@ fn with_unsent<'a>(sent: &[DueOperation<'a>], load: &LoadRecord) -> Vec<DueOpera
 /// Each dropped operation, with the function and the node of the operation that it waited for, and
 /// whether it is known to be a write.
 fn dropped<'a>(
-    sent: &[DueOperation<'a>],
+    sent: &[ScheduledOperation<'a>],
     load: &LoadRecord,
-) -> Vec<(DueOperation<'a>, Option<bool>)> {
-    let mut clients: BTreeMap<usize, Vec<&DueOperation<'a>>> = BTreeMap::new();
+) -> Vec<(ScheduledOperation<'a>, Option<bool>)> {
+    let mut clients: BTreeMap<usize, Vec<&ScheduledOperation<'a>>> = BTreeMap::new();
     for operation in sent {
         clients.entry(operation.client).or_default().push(operation);
     }
@@ -298,7 +316,7 @@ fn dropped<'a>(
         let gap = backlog.due.end.saturating_sub(backlog.due.start) as f64 / backlog.count as f64;
         for position in (0..backlog.count).step_by(step as usize) {
             let due = backlog.due.start + (position as f64 * gap) as u64;
-            let operation = DueOperation {
+            let operation = ScheduledOperation {
                 due,
                 sent: due,
                 end: due,
@@ -316,13 +334,13 @@ fn dropped<'a>(
     dropped
 }
 
-/// The start of a client is no delay of the system. An operation that was dropped meanwhile counts only if
-/// the node did not serve the client's next operation either.
-fn remove_starts_of_clients(operations: &mut Vec<DueOperation<'_>>, load: &LoadRecord) {
+/// Removes the time in which a client was starting, which is no delay of the system. An operation that was dropped
+/// meanwhile counts only if the node did not serve the client's next operation either.
+fn remove_starts_of_clients(operations: &mut Vec<ScheduledOperation<'_>>, load: &LoadRecord) {
     let starts = load.starts_by_client();
     let mut is_next_served: BTreeMap<usize, bool> = BTreeMap::new();
     for operation in operations.iter_mut().rev() {
-        let DueOperation { client, due, sent, outcome, .. } = *operation;
+        let ScheduledOperation { client, due, sent, outcome, .. } = *operation;
         let Some(starts) = starts.get(&client) else { continue };
         if outcome != Outcome::Dropped {
             is_next_served.insert(client, outcome.is_served());
@@ -337,7 +355,7 @@ fn remove_starts_of_clients(operations: &mut Vec<DueOperation<'_>>, load: &LoadR
 
 /// Gives each operation the latency that it has under a punctual harness, which sends it as soon as
 /// it is due and its client is free. The real harness is later, by a tick of its timer at least.
-fn remove_late_starts(operations: &mut [DueOperation<'_>], load: &LoadRecord) {
+fn remove_late_starts(operations: &mut [ScheduledOperation<'_>], load: &LoadRecord) {
     let mut free_from: BTreeMap<usize, u64> = BTreeMap::new();
     for operation in operations.iter_mut().filter(|it| it.outcome != Outcome::Dropped) {
         let answer = operation.end - operation.sent;

@@ -3,10 +3,10 @@
 use std::ops::Range;
 
 use super::outages::Timeline;
-use super::{DueOperation, LoadRecord, Outage, Outcome};
+use super::{LoadRecord, Outage, Outcome, ScheduledOperation};
 
-/// A fault ends in an outage if its last gap is so many times as long as any earlier gap, and has so many
-/// writes.
+/// A fault ends in an outage if its last gap is this many times as long as any earlier gap, and has at least
+/// `LAST_GAP_WRITES_MIN` attempted writes.
 const LAST_GAP_FACTOR: u64 = 2;
 const LAST_GAP_WRITES_MIN: usize = 3;
 
@@ -14,11 +14,11 @@ const LAST_GAP_WRITES_MIN: usize = 3;
 pub(super) struct Writes<'s, 'a> {
     pub(super) timeline: &'s Timeline<'s, 'a>,
     pub(super) load: &'s LoadRecord,
-    pub(super) counts: &'s dyn Fn(&DueOperation<'a>) -> bool,
+    pub(super) counts: &'s dyn Fn(&ScheduledOperation<'a>) -> bool,
 }
 
 impl<'s, 'a> Writes<'s, 'a> {
-    fn during(&self, span: Range<u64>) -> impl Iterator<Item = &'s DueOperation<'a>> + Clone {
+    fn during(&self, span: Range<u64>) -> impl Iterator<Item = &'s ScheduledOperation<'a>> + Clone {
         self.timeline.during(span).filter(|it| it.is_write && (self.counts)(it))
     }
 
@@ -33,7 +33,7 @@ impl<'s, 'a> Writes<'s, 'a> {
         let mut attempts = Vec::from_iter(writes.filter(|write| is_attempt(write)));
         attempts.sort_by_key(|write| write.sent);
         let mut attempts = attempts.into_iter().peekable();
-        let mut open: Vec<&DueOperation<'_>> = Vec::new();
+        let mut open: Vec<&ScheduledOperation<'_>> = Vec::new();
         let mut longest: Option<Outage> = None;
         let mut start = starts.start;
         for end in ends.into_iter().chain([cut]) {
@@ -76,15 +76,15 @@ impl<'s, 'a> Writes<'s, 'a> {
     }
 }
 
-/// A correct "no" is no success, and no sign of an outage either.
-fn is_attempt(write: &DueOperation<'_>) -> bool {
+/// Whether a write counts as an attempt. A correct refusal is no success, and no sign of an outage either.
+fn is_attempt(write: &ScheduledOperation<'_>) -> bool {
     !matches!(write.outcome, Outcome::Refused | Outcome::Dropped)
 }
 
 /// The outage in a span without a successful write. `attempts` are the writes that were open in it, in
 /// the order in which they were sent. A timeout says nothing about the time after its request.
-fn gap(load: &LoadRecord, span: Range<u64>, attempts: &[&DueOperation<'_>]) -> Outage {
-    let sent = |write: &&DueOperation<'_>| write.sent.clamp(span.start, span.end);
+fn gap(load: &LoadRecord, span: Range<u64>, attempts: &[&ScheduledOperation<'_>]) -> Outage {
+    let sent = |write: &&ScheduledOperation<'_>| write.sent.clamp(span.start, span.end);
     let first_attempt = attempts.first().map_or(span.end, sent);
     let last_failure = attempts.iter().rfind(|write| write.outcome != Outcome::Ok).map(sent);
     let failed_until = last_failure.unwrap_or(first_attempt);

@@ -12,22 +12,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::due::without_numbers;
-use super::{DueOperation, Outcome};
+use super::{Outcome, ScheduledOperation};
 use crate::words;
 
-/// The part of the earlier share that is still the same level.
+/// The fraction of the fault-free success rate that still counts as the same level of service.
 const TOLERANCE: f64 = 0.95;
-/// Standard deviations by which the earlier share may have been luck.
+/// The number of standard deviations by which the fault-free success rate may have been high by chance.
 const LUCK: f64 = 3.0;
-/// A dip has so many more failures than the level allows, and its end is confirmed when so many of its
-/// failures have stayed away.
+/// A drop in the success rate needs this many more failures than the usual level allows. Its end is confirmed once this
+/// many failures fewer have occurred than during the drop.
 const FAILURES_MIN: f64 = 10.0;
-/// Chance alone causes a dip in a system at its level about once in e to this power operations.
+/// By chance alone, a healthy system shows a drop in its success rate about once in e to this power operations.
 const CHANCE_EXPONENT: f64 = 12.0;
 /// Longest error in a sentence, in characters.
 const ERROR_MAX: usize = 200;
 
-/// The operations that have one level. None stands for all functions, or for all nodes.
+/// A group of operations with a success rate of its own. `None` stands for all functions, or for all nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Series<'a> {
     node: Option<&'a str>,
@@ -41,7 +41,7 @@ struct Share {
 }
 
 impl Share {
-    fn of(attempts: &[&DueOperation<'_>]) -> Share {
+    fn of(attempts: &[&ScheduledOperation<'_>]) -> Share {
         let served = attempts.iter().filter(|it| it.outcome.is_served()).count();
         Share { served: served as u64, sent: attempts.len() as u64 }
     }
@@ -50,7 +50,7 @@ impl Share {
         self.served as f64 / self.sent.max(1) as f64
     }
 
-    /// The least share that is the same level. It uses Wilson's score interval.
+    /// The lowest success rate that still counts as the same level. Uses Wilson's score interval.
     fn floor(self) -> f64 {
         let (share, count) = (self.ratio(), self.sent.max(1) as f64);
         let pull = LUCK * LUCK / count;
@@ -59,7 +59,7 @@ impl Share {
     }
 }
 
-/// Service that is below its level at the end of the operations.
+/// A success rate that is still below its fault-free level at the end of the operations.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shortfall {
     /// The last error.
@@ -68,15 +68,15 @@ pub struct Shortfall {
     pub sentence: String,
 }
 
-/// The dips of one series after a heal.
-pub(super) struct Dips {
-    /// Their time together.
+/// The drops in the success rate of one series after a heal.
+pub(super) struct SuccessRateDrops {
+    /// The total duration of the drops.
     pub(super) time: u64,
-    /// The time by which the last dip had ended.
+    /// The time by which the last drop had ended, or the shortfall if it never did.
     pub(super) ended: Result<u64, Shortfall>,
 }
 
-/// The levels of a healthy system.
+/// The success rates ("levels") of the healthy system.
 pub(super) struct Levels<'a> {
     shares: BTreeMap<Series<'a>, Share>,
     /// The functions that every node serves. Of any other function only the leader's operations count.
@@ -88,7 +88,10 @@ pub(super) struct Levels<'a> {
 
 impl<'a> Levels<'a> {
     /// `healthy` are the operations before the first fault.
-    pub(super) fn new(healthy: &[&DueOperation<'a>], all: &[DueOperation<'a>]) -> Levels<'a> {
+    pub(super) fn new(
+        healthy: &[&ScheduledOperation<'a>],
+        all: &[ScheduledOperation<'a>],
+    ) -> Levels<'a> {
         let mut asked: BTreeMap<&str, BTreeMap<Option<&str>, bool>> = BTreeMap::new();
         for operation in healthy.iter().filter(|it| it.outcome != Outcome::Dropped) {
             let nodes = asked.entry(operation.f).or_default();
@@ -105,14 +108,14 @@ impl<'a> Levels<'a> {
         levels
     }
 
-    /// The dips among the operations after a heal. Once service has stayed at its level for `horizon`, a
-    /// later dip has another cause, unless it never ends.
+    /// The drops in the success rate after a heal. Once service has stayed at its level for `horizon`, a later drop has
+    /// another cause, unless it never ends.
     pub(super) fn dips<'s>(
         &self,
         heal: u64,
-        operations: impl Iterator<Item = &'s DueOperation<'a>>,
+        operations: impl Iterator<Item = &'s ScheduledOperation<'a>>,
         horizon: u64,
-    ) -> Vec<Dips>
+    ) -> Vec<SuccessRateDrops>
     where
         'a: 's,
     {
@@ -120,11 +123,11 @@ impl<'a> Levels<'a> {
         let mut clients = BTreeSet::new();
         let operations =
             operations.filter(|it| !clients.insert(it.client) || it.outcome.is_served());
-        let of_series = |(series, attempts): (Series<'_>, Vec<&DueOperation<'_>>)| {
+        let of_series = |(series, attempts): (Series<'_>, Vec<&ScheduledOperation<'_>>)| {
             let level = *self.shares.get(&series)?;
             // The time before the first success is the subject of other conditions.
             let attempts = &attempts[attempts.iter().position(|it| it.outcome.is_served())?..];
-            let mut all = Dips { time: 0, ended: Ok(heal) };
+            let mut all = SuccessRateDrops { time: 0, ended: Ok(heal) };
             for dip in dips(attempts, level) {
                 let (during, after) = (&attempts[dip.clone()], &attempts[dip.end..]);
                 let (first, last) = (during[0], during[during.len() - 1]);
@@ -148,9 +151,9 @@ impl<'a> Levels<'a> {
     /// The attempts of each series, in the order in which they were sent.
     fn series<'s>(
         &self,
-        operations: impl Iterator<Item = &'s DueOperation<'a>>,
-    ) -> BTreeMap<Series<'a>, Vec<&'s DueOperation<'a>>> {
-        let counts = |it: &&DueOperation<'_>| match it.outcome {
+        operations: impl Iterator<Item = &'s ScheduledOperation<'a>>,
+    ) -> BTreeMap<Series<'a>, Vec<&'s ScheduledOperation<'a>>> {
+        let counts = |it: &&ScheduledOperation<'_>| match it.outcome {
             Outcome::Dropped => false,
             Outcome::Failed => !self.usual_errors.contains(&pattern(it)),
             Outcome::Ok | Outcome::Refused | Outcome::Unknown => true,
@@ -158,7 +161,7 @@ impl<'a> Levels<'a> {
         let mut attempts = Vec::from_iter(operations.filter(counts));
         attempts.sort_by_key(|it| it.sent);
         let leaders = leaders(&attempts);
-        let mut all: BTreeMap<Series<'a>, Vec<&DueOperation<'a>>> = BTreeMap::new();
+        let mut all: BTreeMap<Series<'a>, Vec<&ScheduledOperation<'a>>> = BTreeMap::new();
         for attempt in attempts {
             let is_everywhere = self.everywhere.contains(attempt.f);
             if !is_everywhere && leaders.get(attempt.f).is_some_and(|node| *node != attempt.node) {
@@ -175,11 +178,14 @@ impl<'a> Levels<'a> {
     }
 }
 
-fn pattern(operation: &DueOperation<'_>) -> String {
+fn pattern(operation: &ScheduledOperation<'_>) -> String {
     without_numbers(operation.error.unwrap_or_default())
 }
 
-fn usual_errors(healthy: &[&DueOperation<'_>], all: &[DueOperation<'_>]) -> BTreeSet<String> {
+fn usual_errors(
+    healthy: &[&ScheduledOperation<'_>],
+    all: &[ScheduledOperation<'_>],
+) -> BTreeSet<String> {
     let failed = healthy.iter().filter(|it| it.outcome == Outcome::Failed);
     let mut owners = BTreeMap::from_iter(failed.map(|it| (pattern(it), it.f)));
     for operation in
@@ -194,12 +200,13 @@ fn usual_errors(healthy: &[&DueOperation<'_>], all: &[DueOperation<'_>]) -> BTre
 }
 
 /// For each function, the node that served it last.
-fn leaders<'a>(attempts: &[&DueOperation<'a>]) -> BTreeMap<&'a str, Option<&'a str>> {
+fn leaders<'a>(attempts: &[&ScheduledOperation<'a>]) -> BTreeMap<&'a str, Option<&'a str>> {
     attempts.iter().filter(|it| it.outcome.is_served()).map(|it| (it.f, it.node)).collect()
 }
 
-/// The positions of each dip, from its first failure to the failure at which most service was missing.
-fn dips(attempts: &[&DueOperation<'_>], level: Share) -> Vec<Range<usize>> {
+/// The positions of each drop in the success rate, from its first failure to the failure at which most service was
+/// missing.
+fn dips(attempts: &[&ScheduledOperation<'_>], level: Share) -> Vec<Range<usize>> {
     let (usual, floor) = (level.ratio(), level.floor());
     if level.served == 0 {
         return Vec::new();
@@ -221,8 +228,8 @@ fn dips(attempts: &[&DueOperation<'_>], level: Share) -> Vec<Range<usize>> {
     dips
 }
 
-/// Whether the operations after a dip are served much better than those during it.
-fn confirms_end(during: &[&DueOperation<'_>], after: &[&DueOperation<'_>]) -> bool {
+/// Whether the operations after a drop in the success rate are served much better than those during it.
+fn confirms_end(during: &[&ScheduledOperation<'_>], after: &[&ScheduledOperation<'_>]) -> bool {
     let (during, after) = (Share::of(during), Share::of(after));
     (after.ratio() - during.ratio()) * after.sent as f64 >= FAILURES_MIN
 }
@@ -230,8 +237,8 @@ fn confirms_end(during: &[&DueOperation<'_>], after: &[&DueOperation<'_>]) -> bo
 fn shortfall(
     Series { node, f }: Series<'_>,
     level: Share,
-    since: &[&DueOperation<'_>],
-    failure: &DueOperation<'_>,
+    since: &[&ScheduledOperation<'_>],
+    failure: &ScheduledOperation<'_>,
 ) -> Shortfall {
     let now = Share::of(since);
     let error = failure.error.map(|error| words::shorten(error, ERROR_MAX));

@@ -30,9 +30,9 @@ pub enum Pacing {
 pub struct Backlog {
     /// The number of the client.
     pub client: usize,
-    /// The operations were due evenly over this time.
+    /// The operations were scheduled evenly over this time.
     pub due: Range<u64>,
-    /// Their number.
+    /// The number of dropped operations.
     pub count: u64,
     /// Whether they were writes; none if they were never generated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -53,21 +53,21 @@ pub struct LoadRecord {
     pub pacing: Pacing,
     /// The number of clients. A process of the history, modulo this number, is its client.
     pub clients: usize,
-    /// No operation of the load was due from this time on.
+    /// The end of the load. No operation was scheduled from this time on.
     pub end: u64,
-    /// The operations that were due and never sent.
+    /// The operations that were scheduled and never sent.
     pub dropped: Vec<Backlog>,
-    /// The due times of the operations that a read replaced, because all nodes were or had been down.
+    /// The scheduled times of the operations that a read replaced, because all nodes were or had been down.
     #[serde(default)]
     pub first_reads: Vec<u64>,
     /// The starts of the operations that a recovery added to the load, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub added: Vec<u64>,
-    /// For each client with spares, the numbers of reads and of writes that it sends side by side. Empty
-    /// if no client has spares.
+    /// For each client with extra clients, the numbers of reads and of writes that it sends concurrently. Empty if no
+    /// client has any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub spares: Vec<Option<[usize; 2]>>,
-    /// The due times of the operations that a client with spares could not send at once.
+    /// The scheduled times of the operations that a client with extra clients could not send at once.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub held: Vec<u64>,
     /// The times in which a client was starting during the load, each with the number of that client.
@@ -85,7 +85,7 @@ pub struct LoadRecord {
     /// its client programs used most of the machine, or the harness did not run for long.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub starved: Vec<Range<u64>>,
-    /// The time at which each episode was due; empty without `--episodes`.
+    /// The time at which each episode was scheduled; empty without `--episodes`.
     pub episodes: Vec<u64>,
     /// The times at which the harness did an operator's part of a heal, such as starting a node that
     /// had exited, in order.
@@ -107,7 +107,7 @@ impl LoadRecord {
         serde_json::from_slice(&std::fs::read(folder.join(FILE)).ok()?).ok()
     }
 
-    /// The parts of the record that the other files of a run tell.
+    /// Reconstructs as much of the record as the other files of a run show.
     pub(super) fn assumed(Recording { run, facts, .. }: Recording<'_>) -> LoadRecord {
         let time_limit = run.options["time_limit"].as_str().map(humantime::parse_duration);
         let time_limit = time_limit.and_then(Result::ok).map(|time| time.as_nanos() as u64);
@@ -151,7 +151,7 @@ impl LoadRecord {
         overlap(&self.moves, span)
     }
 
-    /// The number of reads or writes that a client sends side by side; none if it has no spares.
+    /// The number of reads or writes that a client sends concurrently. `None` if it has no extra clients.
     pub(super) fn spares_of(&self, client: usize, is_write: bool) -> Option<usize> {
         self.spares
             .get(client)

@@ -44,13 +44,14 @@ impl Majority {
         node.is_some_and(|node| self.hit.contains(node))
     }
 
-    /// A service of a few nodes may have no majority, and still show that it outlives one of them.
+    /// Whether the remaining nodes could take over. A service of a few nodes may have no majority, and still show that
+    /// it survives the loss of one.
     pub(super) fn can_fail_over(&self, has_served: bool) -> bool {
         self.is_left || has_served && self.hit.len() == 1 && self.nodes > 1
     }
 }
 
-/// A fault of a single link costs the majority only one end of that link.
+/// The nodes that a fault takes from the majority. A fault of a single link takes only one end of that link.
 fn lost_nodes(fault: &FaultRecord) -> impl Iterator<Item = &impl ToString> {
     let has_one_link = fault.parameters["links"].as_array().is_some_and(|links| links.len() <= 2);
     fault.targets.iter().take(if has_one_link { 1 } else { usize::MAX })

@@ -52,7 +52,7 @@ use workloads::history::Event;
 
 pub use self::asked::{Asked, Sent};
 pub use self::costs::{Cost, Period};
-pub use self::due::{DueOperation, Outcome};
+pub use self::due::{Outcome, ScheduledOperation};
 pub use self::level::Shortfall;
 pub use self::limits::Limit;
 pub use self::load_record::{Backlog, LoadRecord, Pacing};
@@ -85,7 +85,7 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// The row of a scope, if operations were due in it.
+    /// The row of a scope, if any operations were scheduled in it.
     pub fn row(&self, scope: &Scope) -> Option<&Row> {
         self.rows.iter().find(|row| row.scope == *scope)
     }
@@ -113,13 +113,13 @@ impl Metrics {
 pub struct Measurement<'a> {
     /// The metrics.
     pub metrics: Metrics,
-    /// The operations that count, in the order of their due times.
-    pub operations: Vec<DueOperation<'a>>,
-    /// Indexed by `DueOperation::situation`.
+    /// The operations that count, in the order of their scheduled times.
+    pub operations: Vec<ScheduledOperation<'a>>,
+    /// Indexed by `ScheduledOperation::situation`.
     situations: Vec<Situation>,
     recording: Recording<'a>,
     pub(crate) load: LoadRecord,
-    /// The share of their time for which usual answers keep the clients busy.
+    /// The utilisation of the clients if every response takes the usual time.
     client_load: f64,
     /// The time at the start whose operations are left out.
     pub warm_up: u64,
@@ -222,8 +222,8 @@ impl<'a> Measurement<'a> {
         measurement
     }
 
-    /// The operations of a scope, in the order of their due times.
-    pub fn in_scope(&self, scope: &Scope) -> impl Iterator<Item = &DueOperation<'a>> {
+    /// The operations of a scope, in the order of their scheduled times.
+    pub fn in_scope(&self, scope: &Scope) -> impl Iterator<Item = &ScheduledOperation<'a>> {
         let fits = Vec::from_iter(self.situations.iter().map(|situation| situation.is_in(scope)));
         let operations = scope.operations.clone();
         self.operations

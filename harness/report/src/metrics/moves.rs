@@ -2,13 +2,13 @@
 
 use std::ops::Range;
 
-use super::{DueOperation, LoadRecord, Outcome, leader_of};
+use super::{LoadRecord, Outcome, ScheduledOperation, leader_of};
 use crate::results::RoleSample;
 
-/// From the first sample of each new leader until a client asks it; in order.
+/// The periods from the first sample of each new leader until a client sends it a request, in order.
 pub(super) fn to_new_leaders(
     load: &LoadRecord,
-    operations: &[DueOperation<'_>],
+    operations: &[ScheduledOperation<'_>],
     roles: &[RoleSample],
 ) -> Vec<Range<u64>> {
     if load.following.is_empty() || load.starts.is_empty() {

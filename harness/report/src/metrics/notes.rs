@@ -8,19 +8,19 @@ use crate::words;
 
 /// Longest error in a note, in characters.
 const ERROR_MAX: usize = 80;
-/// The share of their time from which busy clients make about one operation in six wait.
+/// The client utilisation from which a note is shown. About one operation in six then has to wait.
 const CLIENT_LOAD_NOTED: f64 = 0.3;
-/// The share of the operations from which leaving them out can change a p99.
+/// The share of left-out operations from which a note is shown, because it can change a p99.
 const LEFT_OUT_NOTED: f64 = 0.01;
 const OVERLOAD: &str = "the load exceeded what the system served to these clients without faults";
 
 impl super::Metrics {
-    /// Whether operations were due faster than they were answered, even without a fault.
+    /// Whether operations were scheduled faster than they were answered, even without a fault.
     pub fn is_overloaded(&self) -> bool {
         self.notes.iter().any(|note| note == OVERLOAD)
     }
 }
-/// The wait for a new leader's clients from which it shows in a failover, in nanoseconds.
+/// The wait for a new leader's clients from which a note is shown, because it affects a failover. In nanoseconds.
 const MOVE_NOTED: u64 = 500_000_000;
 
 pub(super) fn notes(
@@ -107,8 +107,8 @@ pub(super) fn notes(
     notes
 }
 
-/// Whether answers before the first fault took ever longer, until operations timed out. Spare clients
-/// move the queue from the harness into the system.
+/// Whether responses before the first fault took ever longer, until operations timed out. Extra clients move the queue
+/// from the harness into the system.
 fn has_growing_queue(measurement: &Measurement<'_>) -> bool {
     const GROWTH: u64 = 4;
     let calm = measurement

@@ -10,25 +10,25 @@ use serde::{Deserialize, Serialize};
 use super::gaps::Writes;
 use super::majority::{Influence, Majority};
 use super::recovery::Recoveries;
-use super::{DueOperation, LoadRecord, Pacing, Recording};
+use super::{LoadRecord, Pacing, Recording, ScheduledOperation};
 use crate::numbers::FaultWindow;
 use crate::results::RoleSample;
 use crate::{measure, words};
 
-/// A fault that begins so soon after a heal gives the system no time to recover.
+/// A fault that begins within this time after a heal gives the system no time to recover.
 pub(super) const FOLLOWS_AT_ONCE: u64 = 500_000_000;
 
 /// A time for which clients lacked some service. Operations only sample the state of the system, so
 /// the true time lies between two bounds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outage {
-    /// Its start.
+    /// The start of the outage.
     pub start: u64,
-    /// Its length, as the clients saw it.
+    /// The length of the outage, as the clients saw it.
     pub time: u64,
-    /// The part of it in which the system was asked and did not serve.
+    /// A lower bound: the time in which the system got requests and did not serve them.
     pub at_least: u64,
-    /// The time until the system was seen to serve. None if the next fault or the end came first.
+    /// An upper bound: the time until the system was seen to serve. `None` if the next fault or the end came first.
     pub at_most: Option<u64>,
 }
 
@@ -65,25 +65,25 @@ pub struct LeaderChange {
 /// The metrics of one fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultMetrics {
-    /// Its position in the schedule.
+    /// The fault's position in the schedule.
     pub index: u64,
-    /// Its kind, such as `kill`.
+    /// The kind of fault, such as `kill`.
     pub kind: String,
-    /// Its adapter file, such as `kill n2`.
+    /// A description of the fault, such as `kill n2`.
     pub description: String,
-    /// The nodes that it hit.
+    /// The nodes that the fault hit.
     pub targets: Vec<NodeId>,
-    /// The time from which it was active.
+    /// The time from which the fault was active.
     pub start: u64,
     /// The time of its heal; the end of the run if it was never healed.
     pub end: u64,
     /// The number of its episode, from 1; none without `--episodes`.
     pub episode: Option<usize>,
-    /// Whether it left no healthy majority, alone or together with other faults.
+    /// Whether the fault left no healthy majority, alone or together with other faults.
     #[serde(default)]
     pub has_no_majority: bool,
-    /// The longest time in which the healthy majority served no write, from its start until the system
-    /// had recovered. None if no write was due, or no node could take over.
+    /// The longest time in which the healthy majority served no write, from the fault's start until the system had
+    /// recovered. `None` if no write was scheduled, or no node could take over.
     pub failover: Option<Outage>,
     /// Whether no writes were served when its heal began. `failover` is then only a lower bound.
     #[serde(default)]
@@ -91,7 +91,7 @@ pub struct FaultMetrics {
     /// The longest time without a successful write on any node, in the same time as `failover`.
     #[serde(default)]
     pub write_outage: Option<Outage>,
-    /// The same from its heal on, for a fault without `failover`.
+    /// Like `write_outage`, but from the heal on. Only for a fault without `failover`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub write_outage_after_heal: Option<Outage>,
     /// The leader at its start, where roles are known.
@@ -105,27 +105,30 @@ pub struct FaultMetrics {
 
 /// Finds the operations of a time span quickly.
 pub(super) struct Timeline<'s, 'a> {
-    operations: &'s [DueOperation<'a>],
+    operations: &'s [ScheduledOperation<'a>],
     longest: u64,
 }
 
 impl<'s, 'a> Timeline<'s, 'a> {
     /// The operations that show whether nodes serve.
-    pub(super) fn new(load: &LoadRecord, operations: &'s [DueOperation<'a>]) -> Timeline<'s, 'a> {
+    pub(super) fn new(
+        load: &LoadRecord,
+        operations: &'s [ScheduledOperation<'a>],
+    ) -> Timeline<'s, 'a> {
         let operations = if load.pacing == Pacing::Commands { &[] } else { operations };
         let longest = operations.iter().map(|operation| operation.end - operation.due).max();
         Timeline { operations, longest: longest.unwrap_or_default() }
     }
 
-    pub(super) fn all(&self) -> &'s [DueOperation<'a>] {
+    pub(super) fn all(&self) -> &'s [ScheduledOperation<'a>] {
         self.operations
     }
 
-    /// The operations that were waiting or open at some moment of the span, by due time.
+    /// The operations that were waiting or open at some moment of the span, by their scheduled time.
     pub(super) fn during(
         &self,
         Range { start, end }: Range<u64>,
-    ) -> impl Iterator<Item = &'s DueOperation<'a>> + Clone + use<'s, 'a> {
+    ) -> impl Iterator<Item = &'s ScheduledOperation<'a>> + Clone + use<'s, 'a> {
         let first = self.operations.partition_point(|it| it.due + self.longest < start);
         let due = self.operations[first..].iter().take_while(move |it| it.due < end);
         due.filter(move |it| it.end >= start)
@@ -135,7 +138,7 @@ impl<'s, 'a> Timeline<'s, 'a> {
 pub(super) fn of_faults(
     recording: Recording<'_>,
     load: &LoadRecord,
-    operations: &[DueOperation<'_>],
+    operations: &[ScheduledOperation<'_>],
 ) -> Vec<FaultMetrics> {
     let windows = measure::fault_windows(recording.faults, recording.facts.end);
     let installed = recording.faults.iter().filter(|it| it.installed_time.is_some());
@@ -170,7 +173,7 @@ pub(super) fn of_faults(
 
         let majority = Majority::during(span.start..window.end, &influences, recording.run);
         // Where every node takes writes, those of a cut-off node say nothing about the majority.
-        let is_of_majority = |it: &DueOperation<'_>| {
+        let is_of_majority = |it: &ScheduledOperation<'_>| {
             !majority.has_lost(it.node) || !recoveries.every_node_writes(it)
         };
         let of_majority = Writes { counts: &is_of_majority, ..all };
@@ -218,7 +221,7 @@ pub(super) fn first_start(faults: &[FaultRecord]) -> u64 {
 }
 
 /// The longest time without a successful write during the whole load.
-pub(super) fn of_run(load: &LoadRecord, operations: &[DueOperation<'_>]) -> Option<Outage> {
+pub(super) fn of_run(load: &LoadRecord, operations: &[ScheduledOperation<'_>]) -> Option<Outage> {
     let timeline = &Timeline::new(load, operations);
     Writes { timeline, load, counts: &|_| true }.longest_gap(0..load.end, load.end)
 }

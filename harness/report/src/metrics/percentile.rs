@@ -12,9 +12,9 @@ const MILLION: u64 = 1_000_000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(from = "Stored", into = "Stored")]
 pub enum Latency {
-    /// The operation at this rank was served in so many nanoseconds.
+    /// The operation at this rank was served, in this number of nanoseconds.
     Served(u64),
-    /// The operation at this rank was dropped, timed out or was turned away.
+    /// The operation at this rank was dropped, timed out or was rejected.
     NotServed,
 }
 
@@ -76,7 +76,7 @@ impl Percentile {
     /// The percentiles that runs report, in ascending order.
     pub const ALL: [Percentile; 5] = [Self::P50, Self::P90, Self::P99, Self::P99_9, Self::MAX];
 
-    /// The least number of operations from which this percentile is given.
+    /// The minimum number of operations for which this percentile is reported.
     pub(crate) fn samples_min(self) -> u64 {
         match MILLION - self.per_million {
             0 => 1,
@@ -92,14 +92,14 @@ impl Percentile {
         (1..=MILLION).contains(&per_million).then_some(Percentile { per_million })
     }
 
-    /// Its rank among so many operations, from 1. None if they are too few.
+    /// The rank of this percentile among `count` operations, from 1. `None` if they are too few.
     pub fn rank(self, count: u64) -> Option<u64> {
         (count >= self.samples_min())
             .then(|| count.saturating_mul(self.per_million).div_ceil(MILLION))
     }
 
-    /// Its value among `due` operations, of which those with the ascending latencies `served` were
-    /// served. None if they are too few.
+    /// The value of this percentile among `due` scheduled operations, of which those with the ascending latencies
+    /// `served` were served. `None` if they are too few.
     pub fn of(self, served: &[u64], due: u64) -> Option<Latency> {
         let at_rank = served.get(self.rank(due)? as usize - 1);
         Some(at_rank.copied().map_or(Latency::NotServed, Latency::Served))

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use record::FaultRecord;
 
 use super::outages::FOLLOWS_AT_ONCE;
-use super::{ClientGroup, DueOperation, FaultMetrics, LoadRecord, Outcome, Phase, Scope};
+use super::{ClientGroup, FaultMetrics, LoadRecord, Outcome, Phase, ScheduledOperation, Scope};
 
 /// The state of the system that an operation met.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,7 +72,8 @@ impl Situation {
 struct Influence<'a> {
     fault: &'a FaultMetrics,
     targets: Vec<String>,
-    /// The time from which it was being installed. Its start is recorded when that is complete.
+    /// The time at which the fault's injection began. Its recorded start is the time at which the injection was
+    /// complete.
     from: u64,
     /// The end of its recovery.
     until: u64,
@@ -86,7 +87,7 @@ struct Latest {
 
 /// Sets the situation of each operation, as a position in the returned list.
 pub(super) fn assign(
-    operations: &mut [DueOperation<'_>],
+    operations: &mut [ScheduledOperation<'_>],
     faults: &[FaultMetrics],
     records: &[FaultRecord],
     load: &LoadRecord,
@@ -121,7 +122,7 @@ pub(super) fn assign(
             situations.len() - 1
         });
         if operation.outcome != Outcome::Dropped {
-            let DueOperation { client, end, situation, .. } = *operation;
+            let ScheduledOperation { client, end, situation, .. } = *operation;
             latest.insert(client, Latest { end, situation });
         }
     }
@@ -150,7 +151,7 @@ fn influence<'a>(
 
 /// `begun` are the faults that were being installed by the end of the operation.
 fn situation(
-    operation: &DueOperation<'_>,
+    operation: &ScheduledOperation<'_>,
     begun: &[Influence<'_>],
     follows_leader: bool,
 ) -> Situation {

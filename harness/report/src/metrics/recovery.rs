@@ -8,9 +8,9 @@ use std::ops::Range;
 
 use record::NodeId;
 
-use super::level::{Dips, Levels, Shortfall};
+use super::level::{Levels, Shortfall, SuccessRateDrops};
 use super::outages::Timeline;
-use super::{DueOperation, LoadRecord, Outage, Outcome, Recording};
+use super::{LoadRecord, Outage, Outcome, Recording, ScheduledOperation};
 use crate::results::RoleSample;
 
 /// The state of a healthy system, and the data in which its return is sought.
@@ -29,7 +29,7 @@ pub(super) struct Recoveries<'s, 'a> {
     reporting: BTreeSet<NodeId>,
 }
 
-/// The operations of which any will do to show that they are served.
+/// A class of operations, any one of which can show that the whole class is served.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Class<'a> {
     Read,
@@ -39,10 +39,10 @@ enum Class<'a> {
 }
 
 impl<'a> Class<'a> {
-    fn of(operation: &DueOperation<'a>) -> Class<'a> {
+    fn of(operation: &ScheduledOperation<'a>) -> Class<'a> {
         match operation {
-            DueOperation { is_unfamiliar: true, f, .. } => Class::Unfamiliar(f),
-            DueOperation { is_write: true, .. } => Class::Write,
+            ScheduledOperation { is_unfamiliar: true, f, .. } => Class::Unfamiliar(f),
+            ScheduledOperation { is_write: true, .. } => Class::Write,
             _ => Class::Read,
         }
     }
@@ -98,16 +98,16 @@ impl<'s, 'a> Recoveries<'s, 'a> {
     }
 
     /// Whether every node served writes before the first fault.
-    pub(super) fn every_node_writes(&self, operation: &DueOperation<'a>) -> bool {
+    pub(super) fn every_node_writes(&self, operation: &ScheduledOperation<'a>) -> bool {
         self.everywhere.contains(&Class::of(operation))
     }
 
-    /// The service that is still below its level after the last heal.
+    /// The success rate that is still below its fault-free level after the last heal, if there is one.
     pub(super) fn shortfall(&self, heal: u64) -> Option<Shortfall> {
         self.dips(&(heal..u64::MAX)).into_iter().find_map(|dips| dips.ended.err())
     }
 
-    fn dips(&self, span: &Range<u64>) -> Vec<Dips> {
+    fn dips(&self, span: &Range<u64>) -> Vec<SuccessRateDrops> {
         let during = self.timeline.during(span.clone());
         let within = during.filter(|it| it.sent >= span.start && it.end <= span.end);
         self.levels.dips(span.start, within, self.load.recovery_limit)
@@ -145,11 +145,11 @@ impl<'s, 'a> Recoveries<'s, 'a> {
 
     /// The evidence about all conditions together.
     fn evidence(&self, span: Range<u64>) -> Evidence {
-        let mut attempts: BTreeMap<Service<'_>, Vec<&DueOperation<'_>>> = BTreeMap::new();
+        let mut attempts: BTreeMap<Service<'_>, Vec<&ScheduledOperation<'_>>> = BTreeMap::new();
         let mut first_served: BTreeMap<Option<&str>, u64> = BTreeMap::new();
         let during = self.timeline.during(span.clone());
         for operation in during.filter(|it| it.outcome != Outcome::Dropped && it.sent < span.end) {
-            let DueOperation { node, end, outcome, .. } = *operation;
+            let ScheduledOperation { node, end, outcome, .. } = *operation;
             let class = Class::of(operation);
             let service =
                 Service { class, node: node.filter(|_| self.everywhere.contains(&class)) };
@@ -211,13 +211,15 @@ impl<'s, 'a> Recoveries<'s, 'a> {
     }
 }
 
-fn nodes<'s, 'a: 's>(operations: impl Iterator<Item = &'s DueOperation<'a>>) -> BTreeSet<&'a str> {
+fn nodes<'s, 'a: 's>(
+    operations: impl Iterator<Item = &'s ScheduledOperation<'a>>,
+) -> BTreeSet<&'a str> {
     operations.filter_map(|operation| operation.node).collect()
 }
 
 /// One of these attempts must be served. The time before the first attempt does not count if that
 /// attempt is served, or a rare operation would look like a slow recovery.
-fn of_service(attempts: &[&DueOperation<'_>], span: &Range<u64>) -> Evidence {
+fn of_service(attempts: &[&ScheduledOperation<'_>], span: &Range<u64>) -> Evidence {
     let served = attempts.iter().filter(|it| it.outcome.is_served() && it.end <= span.end);
     let first = served.min_by_key(|it| it.end);
     let until = first.map_or(span.end, |first| first.end);

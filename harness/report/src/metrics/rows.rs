@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 
 use super::due::without_numbers;
 use super::phases::Situation;
-use super::{DueOperation, Outcome, Percentiles};
+use super::{Outcome, Percentiles, ScheduledOperation};
 use crate::latency::LatencyHistogram;
 use crate::words;
 
-/// Most reasons that are listed; the others are added up for each outcome.
+/// Maximum number of reasons that are listed. The others are added up for each outcome.
 const REASONS_MAX: usize = 40;
 /// Longest reason, in characters.
 const REASON_LENGTH_MAX: usize = 200;
@@ -71,7 +71,7 @@ pub enum Operations {
 }
 
 impl Operations {
-    pub(super) fn include(&self, operation: &DueOperation<'_>) -> bool {
+    pub(super) fn include(&self, operation: &ScheduledOperation<'_>) -> bool {
         match self {
             Operations::All => true,
             Operations::Reads => !operation.is_write,
@@ -139,11 +139,11 @@ pub struct Row {
     /// The operations of this row.
     #[serde(flatten)]
     pub scope: Scope,
-    /// The number of operations that were due.
+    /// The number of operations that were scheduled.
     pub due: u64,
-    /// The number of those that were served.
+    /// The number of scheduled operations that were served.
     pub served: u64,
-    /// The latency of all due operations.
+    /// The latency of all scheduled operations.
     pub latency: Percentiles,
     /// The latency of the served operations alone.
     pub served_latency: Percentiles,
@@ -154,7 +154,7 @@ pub struct Row {
 }
 
 impl Row {
-    /// The share of the due operations that were served, from 0 to 1.
+    /// The share of the scheduled operations that were served, from 0 to 1.
     pub fn availability(&self) -> f64 {
         self.served as f64 / self.due.max(1) as f64
     }
@@ -163,7 +163,7 @@ impl Row {
 #[derive(Default)]
 struct Samples {
     due: u64,
-    /// In ascending order.
+    /// The latencies of the served operations, in ascending order.
     served: Vec<u64>,
 }
 
@@ -178,7 +178,7 @@ struct Cell<'a> {
 
 /// `dropped_sometime` operations have no recorded time, and so count for the whole run only.
 pub(super) fn rows(
-    operations: &[DueOperation<'_>],
+    operations: &[ScheduledOperation<'_>],
     situations: &[Situation],
     dropped_sometime: u64,
 ) -> Vec<Row> {
@@ -188,7 +188,7 @@ pub(super) fn rows(
     let mut positions: BTreeMap<Scope, usize> = BTreeMap::new();
     let mut cells: BTreeMap<Cell<'_>, Vec<usize>> = BTreeMap::new();
     for operation in by_latency {
-        let DueOperation { situation, is_write, f, workload, count, .. } = *operation;
+        let ScheduledOperation { situation, is_write, f, workload, count, .. } = *operation;
         let rows = cells.entry(Cell { situation, is_write, f, workload }).or_insert_with(|| {
             let position = |scope: Scope| {
                 *positions.entry(scope).or_insert_with(|| {
@@ -212,7 +212,7 @@ pub(super) fn rows(
     positions.into_iter().map(|(scope, position)| row(scope, &samples[position])).collect()
 }
 
-fn scopes(operation: &DueOperation<'_>, situation: &Situation) -> Vec<Scope> {
+fn scopes(operation: &ScheduledOperation<'_>, situation: &Situation) -> Vec<Scope> {
     let class = if operation.is_write { Operations::Writes } else { Operations::Reads };
     let workload = operation.workload.map(str::to_owned);
     let function = Operations::Function { workload, f: operation.f.to_owned() };
@@ -247,18 +247,18 @@ fn row(scope: Scope, Samples { due, served }: &Samples) -> Row {
 /// The operations that ended for one reason.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErrorCount {
-    /// Their outcome.
+    /// The outcome of these operations.
     pub outcome: Outcome,
     /// The error of the first operation. The errors of the others differ from it in numbers at most.
     pub reason: String,
-    /// Their number.
+    /// The number of these operations.
     pub count: u64,
 }
 
-pub(super) fn errors(operations: &[DueOperation<'_>]) -> Vec<ErrorCount> {
+pub(super) fn errors(operations: &[ScheduledOperation<'_>]) -> Vec<ErrorCount> {
     let mut counts: BTreeMap<Outcome, BTreeMap<String, ErrorCount>> = BTreeMap::new();
     for operation in operations.iter().filter(|operation| operation.outcome != Outcome::Ok) {
-        let DueOperation { outcome, error, count, .. } = *operation;
+        let ScheduledOperation { outcome, error, count, .. } = *operation;
         let pattern = without_numbers(error.unwrap_or_default());
         let entry = counts.entry(outcome).or_default().entry(pattern).or_insert_with(|| {
             let reason = error.unwrap_or(match outcome {

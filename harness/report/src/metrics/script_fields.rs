@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use super::{DueOperation, Measurement, Operations, Outcome, Phase, Scope};
+use super::{Measurement, Operations, Outcome, Phase, ScheduledOperation, Scope};
 use crate::latency::{HIGHEST_NS, LatencyHistogram, LatencyPercentiles};
 
 const SECOND: u64 = 1_000_000_000;
@@ -60,7 +60,7 @@ struct Series<'a> {
     start: u64,
     bucket: u64,
     throughput: Vec<Completions<'a>>,
-    /// Of the operations that were scheduled in each bucket.
+    /// The median latency of the operations that were scheduled in each bucket.
     p50: Vec<Option<u64>>,
     p99: Vec<Option<u64>>,
 }
@@ -104,7 +104,9 @@ impl<'a> ScriptFields<'a> {
 }
 
 /// The latencies of these operations.
-fn histogram<'a>(operations: impl IntoIterator<Item = &'a DueOperation<'a>>) -> LatencyHistogram {
+fn histogram<'a>(
+    operations: impl IntoIterator<Item = &'a ScheduledOperation<'a>>,
+) -> LatencyHistogram {
     let mut histogram = LatencyHistogram::new();
     for operation in operations {
         histogram.record_many(operation.latency().unwrap_or(HIGHEST_NS), operation.count);
@@ -132,7 +134,7 @@ fn latency_row<'a>(
     }
 }
 
-fn series<'a>(operations: &[DueOperation<'a>], start: u64, length: u64) -> Series<'a> {
+fn series<'a>(operations: &[ScheduledOperation<'a>], start: u64, length: u64) -> Series<'a> {
     let bucket = if length < SHORT_RUN {
         SECOND / 5
     } else {
@@ -146,7 +148,7 @@ fn series<'a>(operations: &[DueOperation<'a>], start: u64, length: u64) -> Serie
         (p50[at], p99[at]) = (histogram.quantile(0.5), histogram.quantile(0.99));
     }
     let mut throughput = BTreeMap::new();
-    for &DueOperation { f, outcome, end, .. } in operations {
+    for &ScheduledOperation { f, outcome, end, .. } in operations {
         let completions = throughput.entry(f).or_insert_with(|| {
             let [ok, fail, info] = std::array::from_fn(|_| vec![0; buckets]);
             Completions { f, ok, fail, info }

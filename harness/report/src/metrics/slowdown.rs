@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 
 use workloads::checker::{Check, Verdict};
 
-use super::{DueOperation, Measurement, Shortfall, outages};
+use super::{Measurement, ScheduledOperation, Shortfall, outages};
 use crate::checklist::{self, BASELINE};
 use crate::words;
 
-/// An operation is slow if it takes so many times the usual time. The usual time comes from the first
-/// seconds of a run, which may be twice as slow as the rest, so this catches a slowdown of 100 times.
+/// An operation is slow if it takes this many times the usual time. The usual time comes from the first seconds of a
+/// run, which may be twice as slow as the rest, so this catches a slowdown of 100 times.
 const FACTOR: u64 = 50;
-/// A faster operation is never slow: one delayed acknowledgement of TCP takes 40 ms. In nanoseconds.
+/// An operation faster than this never counts as slow: one delayed TCP acknowledgement takes 40 ms. In nanoseconds.
 const SLOW_MIN: u64 = 50_000_000;
-/// A node is slow if so many of its latest reads, or writes, were all slow.
+/// A node is slow if this many of its latest reads, or writes, were all slow.
 const LATEST: usize = 5;
-/// A node that has served nothing in so many nanoseconds is no longer asked, as an old leader, or fails
-/// its operations, which `level` notices.
+/// A node that has served nothing for this many nanoseconds is ignored: either it gets no requests, like an old leader,
+/// or it fails them, which `level` notices.
 const RECENT: u64 = 5_000_000_000;
 
 /// The reads or the writes of one node.
@@ -24,7 +24,7 @@ type Series<'a> = (Option<&'a str>, bool);
 
 /// The first node whose latest reads or writes after the `heal` were all slow.
 pub(super) fn after_heal(
-    operations: &[DueOperation<'_>],
+    operations: &[ScheduledOperation<'_>],
     first_fault: u64,
     heal: u64,
 ) -> Option<Shortfall> {
@@ -61,13 +61,13 @@ impl Measurement<'_> {
         let heal = self.recording.faults.iter().filter_map(|fault| fault.healed_time).max();
         let all = super::due::operations(self.recording, &self.load, &[]).operations;
         let usual = served(&all, |it| it.end < first_fault);
-        let mut late = BTreeMap::<Series<'_>, Vec<&DueOperation<'_>>>::new();
+        let mut late = BTreeMap::<Series<'_>, Vec<&ScheduledOperation<'_>>>::new();
         for operation in all.iter().filter(|it| heal.is_some_and(|heal| it.sent >= heal)) {
             late.entry((operation.node, operation.is_write)).or_default().push(operation);
         }
         let end = all.iter().map(|it| it.sent).max().unwrap_or_default();
         let is_good =
-            |it: &&DueOperation<'_>| it.outcome.is_served() && it.end - it.sent < SLOW_MIN;
+            |it: &&ScheduledOperation<'_>| it.outcome.is_served() && it.end - it.sent < SLOW_MIN;
         let in_doubt = late.iter().find(|((_, is_write), operations)| {
             let latest = &operations[operations.len().saturating_sub(LATEST)..];
             let served = Vec::from_iter(latest.iter().filter(|it| it.outcome.is_served()));
@@ -97,9 +97,9 @@ impl Measurement<'_> {
 }
 
 fn served<'s, 'a>(
-    operations: &'s [DueOperation<'a>],
-    counts: impl Fn(&DueOperation<'a>) -> bool,
-) -> BTreeMap<Series<'a>, Vec<&'s DueOperation<'a>>> {
+    operations: &'s [ScheduledOperation<'a>],
+    counts: impl Fn(&ScheduledOperation<'a>) -> bool,
+) -> BTreeMap<Series<'a>, Vec<&'s ScheduledOperation<'a>>> {
     let mut all: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for operation in operations.iter().filter(|it| it.outcome.is_served() && counts(it)) {
         all.entry((operation.node, operation.is_write)).or_default().push(operation);
@@ -108,7 +108,7 @@ fn served<'s, 'a>(
 }
 
 /// `operations` must not be empty.
-fn median_time(operations: &[&DueOperation<'_>]) -> u64 {
+fn median_time(operations: &[&ScheduledOperation<'_>]) -> u64 {
     let mut times = Vec::from_iter(operations.iter().map(|it| it.end - it.sent));
     *times.select_nth_unstable(operations.len() / 2).1
 }

@@ -1,4 +1,4 @@
-//! Reduces a log of any length to its telling lines, in bounded memory. Pure.
+//! Reduces a log of any length to its most informative lines, in bounded memory. Pure.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -7,9 +7,9 @@ use logs::pattern::fingerprint;
 
 use super::{Level, LogLine};
 
-/// Most lines of each node that a report shows.
+/// Maximum number of lines of each node that a report shows.
 const LINES_MAX: usize = 400;
-/// Most kinds of line that are held for each level, and most lines at equal distances.
+/// Maximum number of kinds of line that are kept for each level, and of evenly spaced lines.
 const HELD_MAX: usize = 4_000;
 
 /// The lines of one node that differ only in their numbers.

@@ -115,8 +115,8 @@ pub struct Failure {
     /// for a failure that stands on its own. Only grouping uses this guess.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub caused_by: Vec<Signature>,
-    /// Whether this crash is the first that the process logged which ran at the end of the run. The
-    /// node's failed recovery then follows from this crash.
+    /// Whether this is the first crash logged by the node's last process in the run. The node's failed recovery then
+    /// follows from this crash.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_first_of_last_process: bool,
 }
@@ -190,8 +190,7 @@ impl Failure {
         Failure::new(signature, node, sentence)
     }
 
-    /// A one-sentence adapter file of the failure, with run-specific details such as nodes and
-    /// values.
+    /// A one-sentence description of the failure, with run-specific details such as nodes and values.
     pub fn sentence(&self) -> &str {
         &self.check.summary
     }

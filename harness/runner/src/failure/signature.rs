@@ -374,7 +374,8 @@ pub fn without_numbers(text: &str) -> String {
 impl Signature {
     /// For tests: parses a signature from TOML fields, such as `check = 'crash', message = 'x'`.
     pub fn example(fields: &str) -> Signature {
-        format!("{{ {fields} }}").parse::<toml::Value>().unwrap().try_into().unwrap()
+        let table: toml::Value = format!("{{ {fields} }}").parse().expect("the fields are TOML");
+        table.try_into().expect("the fields are those of a signature")
     }
 }
 

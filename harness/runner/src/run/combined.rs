@@ -46,7 +46,7 @@ pub(super) fn refusal(adapter_file: &Adapter, workloads: &[&Workload]) -> Option
     })
 }
 
-/// A workload with such a reason also cannot be moved to other keys.
+/// The reason why a workload must run alone, if there is one. Such a workload also cannot be moved to other keys.
 pub(super) fn reason_to_run_alone(
     adapter_file: &Adapter,
     workload: &Workload,
@@ -87,7 +87,7 @@ pub(super) fn record(options: &mut serde_json::Value, parts: &[Part]) {
     }
 }
 
-/// Records the workloads that are not built in, so that the run can be judged again.
+/// Records the workloads that are not built in, so that the run can be checked again.
 pub(super) fn keep_own_workloads(run: &Path, parts: &[Part]) -> Result<(), WriteError> {
     parts.iter().try_for_each(|part| {
         let folder = part.label().map_or_else(|| run.to_owned(), |name| folder_of(run, name));

@@ -22,11 +22,12 @@ use workloads::workload::Expectation;
 /// Shortest pause between two checks. Longer checks have longer pauses, so that they take at most
 /// half of a core.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Longest time for one check. A longer history is judged after the run only.
+/// Time limit for one check. A history that needs longer is checked only after the run.
 const CHECK_MAX: Duration = Duration::from_secs(10);
-/// Most operations that the watcher keeps. With more, its pauses to forget would delay operations.
+/// Maximum number of operations that the watcher keeps. With more, its pauses to discard old ones would delay
+/// operations.
 const OPERATIONS_MAX: usize = 2_000;
-/// Most events that wait for a check.
+/// Maximum number of events in the queue for the checker.
 const EVENTS_MAX: usize = 1 << 20;
 
 /// Checks the events of a run until one of them proves a violation.
@@ -132,7 +133,7 @@ impl WorkloadWatch {
     }
 }
 
-/// The checker of a property, with those of its anomalies that stay whatever follows.
+/// The checker for a property that can be checked repeatedly, with those of its anomalies that no later event can undo.
 fn repeated(expected: &Expectation) -> Option<(&'static CheckerInfo, AnomalyFilter)> {
     let checker = checker(expected.model, Some(expected.property))?;
     Some((checker, final_anomalies(checker)?))

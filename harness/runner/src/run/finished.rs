@@ -73,7 +73,7 @@ pub fn tally_of(finished: Option<&Finished>) -> Tally {
     tally
 }
 
-/// Judges the run in this folder by its files, and writes its report.
+/// Checks the run in this folder from its files, and writes its report.
 pub fn judge_recorded<'a>(folder: &Path, run: &'a RecordedRun) -> anyhow::Result<Judged<'a>> {
     let parts = promise::parts_of_run(folder, &run.info)?;
     let budget = CheckBudget::start(std::time::Duration::from_secs(60), 2 << 30);

@@ -1,4 +1,4 @@
-//! Judges the history of a run by the checkers of its workloads, and by the check `durability`.
+//! Checks the history of a run with the checkers of its workloads, and with the check `durability`.
 
 pub(crate) mod durability;
 pub mod exercised;

@@ -80,7 +80,7 @@ use crate::scenario::{self, Scenario};
 /// Time for removing the data of a run from a cluster that the harness does not run.
 const RELEASE_LIMIT: Duration = Duration::from_secs(60);
 
-/// Makes one run in the real world; none if it was stopped before its nodes served.
+/// Executes one real run. `None` if it was stopped before its nodes served.
 pub async fn make(
     options: ResolvedRun,
 
@@ -183,8 +183,8 @@ pub fn assemble(
     Ok((system, cluster))
 }
 
-/// Starts the nodes, and makes phases 2 to 4. Returns the recorded data, which are also in the
-/// folder of the run; none if the run was stopped before the nodes served.
+/// Starts the nodes, and executes phases 2 to 4. Returns the recorded data, which are also in the folder of the run;
+/// `None` if the run was stopped before the nodes served.
 pub(crate) async fn operate(
     options: &ResolvedRun,
     chosen: &ChosenPlatform,
@@ -278,7 +278,7 @@ pub(crate) async fn operate(
     Ok(Some((recorded, cluster)))
 }
 
-/// Phase 5: judges the recorded data, and writes and prints the report.
+/// Phase 5: checks the recorded data, and writes and prints the report.
 async fn conclude(
     options: &ResolvedRun,
     info: &RunInfo,
@@ -351,7 +351,7 @@ fn announce(
     LiveRun::announce(&run_folder.path(), pid, chosen.namespaces.is_some(), nodes)
 }
 
-/// Phase 5.
+/// Phase 5: checks the recorded data.
 pub async fn judge<'a>(
     options: &ResolvedRun,
     info: &'a RunInfo,

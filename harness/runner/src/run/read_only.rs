@@ -10,10 +10,10 @@ use workloads::history::effect::Effects;
 use workloads::history::{Event, EventKind, Process, Value};
 use workloads::workload::Workload;
 
-/// Most writes in a row that are dropped. A generator that has no read left gets its way then.
+/// Maximum number of writes in a row that are dropped. If a generator has no read left, its next write is kept.
 const DROPPED_MAX: usize = 200;
 
-/// The reason why this run can have no such nodes, if there is one.
+/// The reason why this run can have no read-only nodes, if there is one.
 pub fn refusal(adapter_file: &Adapter, workload: &Workload) -> Option<&'static str> {
     if adapter_file.follows_leader() {
         return Some("the clients of this system follow the leader, so none stays with one node");

@@ -21,7 +21,7 @@ use crate::run::process::ChosenPlatform;
 use crate::run::process::inherited;
 use crate::run::simulation;
 
-/// Makes one run in this process; none if it was stopped before its nodes served.
+/// Executes one run in this process. `None` if it was stopped before its nodes served.
 pub fn run(options: ResolvedRun) -> anyhow::Result<Option<Finished>> {
     if options.spec.world == World::Sealed {
         log_to_stderr();
@@ -33,7 +33,7 @@ pub fn run(options: ResolvedRun) -> anyhow::Result<Option<Finished>> {
     Ok(runtime()?.block_on(crate::run::make(options, chosen))?)
 }
 
-/// Makes the part of a run that happens inside of a simulation.
+/// Executes the part of a run that happens inside of a simulation.
 pub fn run_inside(options: ResolvedRun) -> anyhow::Result<Tally> {
     log_to_stderr();
     // One thread runs at a time there, so more of them would only wake each other.
@@ -41,7 +41,7 @@ pub fn run_inside(options: ResolvedRun) -> anyhow::Result<Tally> {
     Ok(runtime.block_on(simulation::run_inside(options))?)
 }
 
-/// Chooses the platform of a run in the real world, and enters its namespaces.
+/// Chooses the platform of a real run, and enters its namespaces.
 pub fn enter_platform(options: &ResolvedRun) -> anyhow::Result<ChosenPlatform> {
     let adapter_file = options.adapter_file();
     resources::limits::raise(resources::limits::FILES)?;

@@ -12,7 +12,7 @@ use crate::bundled;
 
 /// Version of the file.
 const FORMAT: u32 = 1;
-/// Most steps of a scenario.
+/// Maximum number of steps in a scenario.
 const STEPS_MAX: usize = 10_000;
 
 /// Faults, with the options that they need.
@@ -20,7 +20,7 @@ const STEPS_MAX: usize = 10_000;
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
     format: u32,
-    /// Its purpose, in a sentence or two.
+    /// The purpose of the scenario, in a sentence or two.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub about: String,
     /// Options of the run.
@@ -29,7 +29,7 @@ pub struct Scenario {
     /// The faults, in any order.
     #[serde(default, rename = "step")]
     pub steps: Vec<Step>,
-    /// The defect that it shows, for `accept` and `confirm`. A run ignores it.
+    /// The defect that the scenario shows, for `accept` and `confirm`. A run ignores it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finding: Option<Identity>,
 }

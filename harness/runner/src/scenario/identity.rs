@@ -14,19 +14,19 @@ pub struct Identity {
     pub title: String,
     /// The name of the system.
     pub system: String,
-    /// Settings without which it was not tried.
+    /// The settings without which the defect was not tried.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub fixed_settings: BTreeSet<String>,
     /// The numbers of the steps that did not act in the failed run, from 1.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub idle_steps: BTreeSet<usize>,
-    /// None unless experiments have isolated them.
+    /// The faults and settings that the defect needs. `None` unless experiments have isolated them.
     pub needs: Option<FaultsAndSettings>,
     /// The faults and settings of the failed run.
     pub had: Option<FaultsAndSettings>,
     /// The result of the scenario with other seeds, on the programs that had the defect.
     pub rate: Option<Rate>,
-    /// The most telling failure comes first.
+    /// The failures of the defect, the most informative first.
     pub failures: Vec<Signature>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub consequences: Vec<Signature>,
@@ -59,7 +59,7 @@ pub enum Damage {
     Lost,
 }
 
-/// The failures among some runs with a verdict.
+/// A failure rate: the number of failed runs among some conclusive runs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Rate {

@@ -34,8 +34,8 @@ pub fn with_steps_before(all: &[Step], kept: &[Step]) -> Vec<Step> {
     steps
 }
 
-/// Those of these steps that are allowed, and that a run takes beside the earlier ones; in order. A step
-/// with `same` is left out with the one before it.
+/// The steps that are allowed, and that do not conflict with earlier steps, in order. A step with `same` is left out
+/// with the one before it.
 pub fn possible(
     mut steps: Vec<Step>,
     setting: &Setting,

@@ -37,7 +37,7 @@ impl Step {
         self.at + self.length
     }
 
-    /// Its fault as a value. The error is the mistake in its text.
+    /// Parses the step's fault. The error describes the mistake in its text.
     pub fn spec(&self) -> Result<FaultSpec, String> {
         FaultSpec::parse(
             fault_kind(&self.fault).map_err(|error| error.to_string())?,
@@ -54,22 +54,22 @@ impl Step {
         FaultClass::of(&self.fault)
     }
 
-    /// The event at which it begins, if it waits for an event.
+    /// The event at which the step begins, if it waits for an event.
     pub fn trigger(&self) -> Option<Trigger> {
         self.spec().ok()?.trigger().cloned()
     }
 
-    /// Whether it waits for an event from `at` on, and lasts for its length from there.
+    /// Whether the step waits for an event from `at` on, and lasts for its length from there.
     pub fn is_at_event(&self) -> bool {
         self.variant.as_deref().is_some_and(Trigger::is_meant)
     }
 
-    /// Whether it names the node that the step before has hit.
+    /// Whether the step names the node that the previous step has hit.
     pub fn names_same(&self) -> bool {
         self.variant.as_deref().is_some_and(nemesis::faults::names_same)
     }
 
-    /// Whether it names a node that is known only during the run: `same`, or the leader in a trigger.
+    /// Whether the step names a node that is known only during the run: `same`, or the leader in a trigger.
     pub fn is_dependent(&self) -> bool {
         self.names_same() || self.trigger().is_some_and(|trigger| trigger.whose.is_some())
     }

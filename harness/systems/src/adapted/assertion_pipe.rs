@@ -23,7 +23,7 @@ const READS_MAX: usize = 16;
 
 pub(super) struct AssertionPipe {
     reader: Arc<Reader>,
-    /// The thread that copies ends when all writers are closed.
+    /// Keeps the pipe open, because the thread that copies ends when all writers are closed.
     _writer: File,
 }
 
@@ -34,7 +34,7 @@ struct Reader {
 
 #[derive(Default)]
 struct Target {
-    /// It is created with the first byte.
+    /// The file for the pipe's bytes. It is created with the first byte.
     file: PathBuf,
     bytes: usize,
     failure: Option<String>,
@@ -61,7 +61,7 @@ impl AssertionPipe {
         target.bytes = 0;
     }
 
-    /// The file that gets its bytes now.
+    /// The file that gets the pipe's bytes now.
     pub(super) fn file(&self) -> PathBuf {
         self.reader.target.lock().file.clone()
     }

@@ -30,7 +30,7 @@ use crate::{Adapter, SystemOptions};
 
 const SCRIPTS: &str = "scripts.sdk";
 
-/// `doctor` makes several runs in one process, and the name of a run is too long for a socket.
+/// Numbers the runs of this process. `doctor` makes several, and the name of a run is too long for a socket.
 static RUNS: AtomicU64 = AtomicU64::new(0);
 
 /// The channels of all nodes of a run.
@@ -39,14 +39,14 @@ pub(crate) struct Channels {
     root: PathBuf,
     pub(crate) assertions: PathBuf,
     seed: u64,
-    nodes: Mutex<BTreeMap<NodeId, OfNode>>,
+    nodes: Mutex<BTreeMap<NodeId, NodeChannels>>,
     pub(super) stop_requests: Arc<StopRequests>,
 }
 
-struct OfNode {
+struct NodeChannels {
     main: AssertionPipe,
     scripts: AssertionPipe,
-    /// They are used again, because a command may leave a process behind that still writes.
+    /// The pipes for test commands. They are reused, because a command may leave a process behind that still writes.
     commands: Vec<Arc<AssertionPipe>>,
 }
 
@@ -136,7 +136,7 @@ impl Channels {
         self.root.join(node.to_string())
     }
 
-    fn create(&self, node: NodeId) -> io::Result<OfNode> {
+    fn create(&self, node: NodeId) -> io::Result<NodeChannels> {
         let folder = self.folder(node);
         let output = self.assertions.join(node.to_string());
         for (path, mode) in [(&folder, 0o755), (&self.assertions, 0o755), (&output, 0o777)] {
@@ -149,7 +149,7 @@ impl Channels {
         self.stop_requests.listen(&folder.join("stop-faults"))?;
         let scripts = AssertionPipe::create(&folder.join(SCRIPTS))?;
         scripts.redirect(output.with_extension("jsonl"));
-        Ok(OfNode {
+        Ok(NodeChannels {
             main: AssertionPipe::create(&folder.join("node.sdk"))?,
             scripts,
             commands: Vec::new(),

@@ -84,7 +84,7 @@ impl Commands {
         }
     }
 
-    /// Gives an administrative command: a program, or a command of the protocol that `wire` speaks.
+    /// Runs an administrative command: a program, or a command of the protocol that `wire` speaks.
     pub(crate) async fn administer(
         &self,
         wire: &dyn System,

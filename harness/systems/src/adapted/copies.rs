@@ -10,7 +10,7 @@ use images::DiskRoot;
 
 use crate::adapter_file::storage::RESULTS_MARKER;
 
-/// Most bytes of one copy from the machine.
+/// Maximum size of one copy from the machine, in bytes.
 const COPY_BYTES_MAX: u64 = 2 << 30;
 
 pub(super) fn install_root(image: &Path, root: &DiskRoot, place: &Path) -> io::Result<()> {
@@ -35,7 +35,7 @@ pub(super) struct Copier<'a> {
     /// For a copy from the machine: the usual folder of results, which is left out like the marked folders.
     results: Option<&'a Path>,
     keeps_owners: bool,
-    /// Whether no power loss may take the copy away.
+    /// Whether the copy must survive a power loss.
     is_durable: bool,
 }
 

@@ -12,11 +12,11 @@ use super::live;
 use crate::Adapter;
 use crate::adapter_file::compose::MAY_FINISH;
 use crate::adapter_file::sections::MayFinish;
-use crate::adapter_file::services::Declared;
+use crate::adapter_file::services::ServiceSection;
 
 impl Adapter {
-    /// A sentence for each such service. `finished` has the nodes that have ended with 0, each with whether
-    /// a fault had begun by then. The other nodes must still run.
+    /// A sentence for each service that has exited with 0 and may have been meant to stay up. `finished` has the nodes
+    /// that have exited with 0, each with whether a fault had begun by then. The other nodes must still run.
     pub async fn doubtful_ends(&self, finished: &BTreeMap<NodeId, bool>) -> Vec<String> {
         let mut sentences = Vec::new();
         for service in self.declared_services() {
@@ -42,14 +42,18 @@ impl Adapter {
         sentences
     }
 
-    async fn use_of(&self, ended: &Declared, finished: &BTreeMap<NodeId, bool>) -> Option<String> {
+    async fn use_of(
+        &self,
+        ended: &ServiceSection,
+        finished: &BTreeMap<NodeId, bool>,
+    ) -> Option<String> {
         if !ended.section.addresses.is_empty() {
             return Some("it has a fixed address".to_owned());
         }
         let addresses = self.addresses_of(ended);
         let is_own = |line: &str| addresses.values().any(|own| line.parse() == Ok(own.ip()));
         for other in self.declared_services() {
-            let Declared { name, section, .. } = other;
+            let ServiceSection { name, section, .. } = other;
             for node in other.nodes().filter(|node| !finished.contains_key(node)) {
                 if section.after.contains_key(&ended.name) {
                     return Some(format!("{name} depends on it"));

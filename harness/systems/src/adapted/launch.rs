@@ -18,7 +18,7 @@ use super::{assertions, live, temporary};
 use crate::adapter_file::containers::Stage;
 use crate::adapter_file::mistake::Mistake;
 use crate::adapter_file::scope::{Scope, by_name};
-use crate::adapter_file::services::Declared;
+use crate::adapter_file::services::ServiceSection;
 use crate::adapter_file::{Syntax, find_program};
 use crate::ordinary_user::as_ordinary_user;
 use crate::setup::Starts;
@@ -82,7 +82,7 @@ impl Launcher {
     pub(super) fn data_in_memory(
         &self,
         node: NodeId,
-        service: &Declared,
+        service: &ServiceSection,
     ) -> BTreeMap<PathBuf, u64> {
         let versions =
             |places: &InMemory| images::file_versions(&places.layer, places.mounts.clone());
@@ -272,7 +272,7 @@ impl Launcher {
 
 fn files(
     adapter: &Adapter,
-    service: &Declared,
+    service: &ServiceSection,
     scope: &Scope<'_>,
     data: &Path,
 ) -> Result<Vec<NodeFile>, Mistake> {
@@ -333,7 +333,7 @@ fn after_migration(migrate: Vec<String>, marker: &Path, start: Vec<String>) -> V
 }
 
 impl Launch {
-    /// Writes the files so that no power loss takes them away.
+    /// Writes the files so that they survive a power loss.
     pub(super) fn install(&self) -> io::Result<()> {
         self.volumes.iter().try_for_each(Volumes::install)?;
         for file in self.files.iter().filter(|file| file.is_due()) {
@@ -381,7 +381,7 @@ impl NodeFile {
         Ok(NodeFile { path, text: self.text, mode: None, rewrite: true })
     }
 
-    /// A file that has the right text stays, because its disk may be full.
+    /// Whether the file must be written. A file that has the right text stays, because its disk may be full.
     fn is_due(&self) -> bool {
         let is_current =
             || std::fs::read(&self.path).is_ok_and(|text| text == self.text.as_bytes());

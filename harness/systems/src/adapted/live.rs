@@ -22,7 +22,7 @@ const AGENT_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum NoStatus {
     NotRunning,
-    /// It may have done a part of its work.
+    /// The node exited during the command, which may have done a part of its work.
     NodeEnded,
 }
 

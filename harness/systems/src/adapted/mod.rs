@@ -47,7 +47,7 @@ use workloads::workload::{Interface, Workload};
 use self::channels::Channels;
 use self::commands::{Addresses, Commands};
 use self::launch::{Launch, Launcher};
-use self::operators::CommandOperators;
+use self::operators::AdapterAdmin;
 use self::running_cluster::Tenancy;
 use crate::command::{ClientPrograms, shortened};
 use crate::own_load::TestCommands;
@@ -79,7 +79,7 @@ pub fn build(adapter: Arc<Adapter>, options: SystemOptions) -> Box<dyn System> {
         None => Origin::Launched(Launcher::new(channels.clone())),
     };
     let commands = Arc::new(Commands::new(adapter.clone(), options));
-    let operators = CommandOperators { commands: commands.clone(), wire: wire.clone() };
+    let operators = AdapterAdmin { commands: commands.clone(), wire: wire.clone() };
     Box::new(AdaptedSystem {
         adapter,
         wire,
@@ -97,7 +97,7 @@ struct AdaptedSystem {
     adapter: Arc<Adapter>,
     wire: Arc<dyn System>,
     commands: Arc<Commands>,
-    operators: Option<CommandOperators>,
+    operators: Option<AdapterAdmin>,
     origin: Origin,
     channels: Option<Arc<Channels>>,
     /// The command of each node that was prepared and not started yet.
@@ -175,7 +175,7 @@ impl Nodes for AdaptedSystem {
         Ok(())
     }
 
-    /// Only [`Nodes::prepare`] can report a faulty template; the command is empty then.
+    /// The command that starts a node. Empty for a faulty template, which only [`Nodes::prepare`] can report.
     fn node_command(&self, context: &NodeContext) -> NodeCommand {
         let prepared = self.prepared.lock().remove(&context.node);
         let argv = prepared.or_else(|| Some(self.launch(context).ok()?.argv)).unwrap_or_default();

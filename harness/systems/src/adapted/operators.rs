@@ -1,4 +1,4 @@
-//! Operator commands of an adapter file: members, leadership and snapshots.
+//! The admin commands of an adapter file: members, leadership and snapshots.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::{
 /// Pause between two checks whether the leader has changed.
 const POLL: Duration = Duration::from_millis(50);
 
-pub(super) struct CommandOperators {
+pub(super) struct AdapterAdmin {
     pub(super) commands: Arc<Commands>,
     /// Tells which node leads.
     pub(super) wire: Arc<dyn System>,
@@ -33,7 +33,7 @@ fn leader(statuses: &Statuses) -> Option<NodeId> {
     leaders.max_by_key(|(_, status)| status.term).map(|(&node, _)| node)
 }
 
-impl CommandOperators {
+impl AdapterAdmin {
     async fn statuses(&self, nodes: &Addresses) -> Statuses {
         let timeout = self.wire.status_patience();
         ask_all(nodes, timeout, |address| self.wire.status(address, timeout)).await
@@ -100,7 +100,7 @@ impl CommandOperators {
         Ok(output.lines().next_back().map_or_else(done, shortened))
     }
 
-    /// The exit status of a command does not show that the leader has changed.
+    /// Waits until another node leads. The exit status of a command does not show that the leader has changed.
     async fn await_other_leader(
         &self,
         nodes: &Addresses,
@@ -149,7 +149,7 @@ fn parse_members(output: &str, nodes: &Addresses) -> Result<Members, String> {
     if members.is_empty() { Err("operators.members printed no member".into()) } else { Ok(members) }
 }
 
-impl Admin for CommandOperators {
+impl Admin for AdapterAdmin {
     fn groups(&self) -> u32 {
         1
     }

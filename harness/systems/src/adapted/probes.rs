@@ -11,14 +11,14 @@ use super::commands::Commands;
 use super::live;
 use crate::adapter_file::scope::Scope;
 use crate::adapter_file::sections::{Argument, Hook};
-use crate::adapter_file::services::Declared;
+use crate::adapter_file::services::ServiceSection;
 
 /// Time limit of a health check, as in Docker, and that of a connection or of `leads`.
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Commands {
-    fn scope_of(&self, service: &Declared, node: NodeId, address: SocketAddr) -> Scope<'_> {
+    fn scope_of(&self, service: &ServiceSection, node: NodeId, address: SocketAddr) -> Scope<'_> {
         let nodes = self.nodes.lock().clone();
         self.scope(&nodes).at(node, address).in_service(service, node)
     }
@@ -89,7 +89,7 @@ impl Commands {
 
     fn hook(
         &self,
-        service: &Declared,
+        service: &ServiceSection,
         scope: Scope<'_>,
         field: &str,
         hook: &Hook,

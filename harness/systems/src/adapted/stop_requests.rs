@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use crate::service::StopFaults;
 
 const REQUEST_BYTES_MAX: u64 = 64;
-/// Longer than every run.
+/// Maximum length of a requested fault-free period: longer than every run.
 const LENGTH_MAX: Duration = Duration::from_secs(365 * 86_400);
 
 #[derive(Default)]

@@ -15,7 +15,7 @@ pub(super) fn in_own(own: &Path, path: &Path) -> Option<PathBuf> {
 
 /// The nodes whose temporary files a client or a command may name.
 pub(crate) struct Owners {
-    /// The /tmp of the node that it concerns.
+    /// The /tmp of the node that the client or command is about.
     concerned: Option<PathBuf>,
     all: Vec<PathBuf>,
 }

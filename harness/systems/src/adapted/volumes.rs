@@ -19,7 +19,7 @@ use platform::NodeId;
 
 use super::copies::{Copier, install_root};
 use crate::adapter_file::sections::Mount;
-use crate::adapter_file::services::Declared;
+use crate::adapter_file::services::ServiceSection;
 use crate::adapter_file::storage::Origin;
 use crate::{Adapter, NodeContext};
 
@@ -30,14 +30,14 @@ pub(super) const ROOT: &str = "root";
 
 /// The context that templates and protocols see. Programs such as `initdb` want an empty folder, so
 /// the volumes are beside theirs.
-pub(super) fn own_context(service: &Declared, context: &NodeContext) -> NodeContext {
+pub(super) fn own_context(service: &ServiceSection, context: &NodeContext) -> NodeContext {
     let data =
         if service.section.image.is_some() { context.data.join(OWN) } else { context.data.clone() };
     NodeContext { data, ..context.clone() }
 }
 
 /// Whether a node has no data yet, or lost all of it.
-pub(super) fn is_empty(service: &Declared, data: &Path) -> bool {
+pub(super) fn is_empty(service: &ServiceSection, data: &Path) -> bool {
     if service.section.image.is_some() {
         return !data.join(VOLUMES).exists();
     }
@@ -49,9 +49,9 @@ enum Content {
     None,
     OfImage(PathBuf),
     OfMachine(PathBuf),
-    /// Those that an earlier container has left there.
+    /// The files that an earlier container has left in the volume.
     Existing,
-    /// None at each start.
+    /// A tmpfs, which is empty at each start.
     Memory(TmpfsOptions),
 }
 
@@ -88,10 +88,10 @@ fn data_of(node: NodeId, context: &NodeContext) -> PathBuf {
 }
 
 impl Volumes {
-    /// Those of the image and of the service. `shared` is a folder in memory for all nodes of the run.
+    /// The volumes of the image and of the service. `shared` is a folder in memory for all nodes of the run.
     pub(super) fn new(
         adapter: &Adapter,
-        service: &Declared,
+        service: &ServiceSection,
         image: &Image,
         context: &NodeContext,
         shared: &Path,
@@ -161,7 +161,7 @@ impl Volumes {
         Volumes { root: Some((image.root(), root)), ..self }
     }
 
-    /// Whether a path of the container is in one of them.
+    /// Whether a path of the container is in one of the volumes.
     pub(super) fn contain(&self, inside: &Path) -> bool {
         self.all.iter().any(|volume| inside.starts_with(&volume.bind.inside))
     }
@@ -182,7 +182,7 @@ impl Volumes {
         container.disk_root = self.root.as_ref().map(|(_, root)| root.clone());
     }
 
-    /// Creates the missing ones with their first files, so that no power loss takes them away.
+    /// Creates the missing volumes with their first files, so that they survive a power loss.
     pub(super) fn install(&self) -> io::Result<()> {
         let folder = self.data.join(VOLUMES);
         let is_new = !folder.exists();
@@ -226,7 +226,7 @@ impl Volumes {
 }
 
 impl Volume {
-    /// Creates the part that it shows, if that is missing.
+    /// Creates the part of the volume that its bind mount shows, if that is missing.
     fn create_part(&self) -> io::Result<()> {
         let part = &self.bind.outside;
         // A container may have put it there, and it would lead to the files of the machine.

@@ -9,7 +9,7 @@ use images::{Container, Image, ImageError, Source};
 use super::Adapter;
 use super::mistake::Mistake;
 use super::sections::{Argument, Node};
-use super::services::Declared;
+use super::services::ServiceSection;
 
 /// The user of `ordinary-user` in an image whose own is root.
 const ORDINARY_USER: &str = "1000:1000";
@@ -61,7 +61,10 @@ impl Adapter {
         text.map(|text| images::load(&Source::new(text, &self.here))).transpose()
     }
 
-    pub(crate) fn image_of(&self, service: &Declared) -> Result<Option<Arc<Image>>, ImageError> {
+    pub(crate) fn image_of(
+        &self,
+        service: &ServiceSection,
+    ) -> Result<Option<Arc<Image>>, ImageError> {
         self.image(service.section.image.as_deref()).map_err(|error| {
             match &service.section.install {
                 Some(command) => error.with_hint(command),
@@ -76,13 +79,13 @@ impl Adapter {
         first.map_or(Ok(None), |service| self.image_of(service))
     }
 
-    /// Whether any of its nodes come from an image.
+    /// Whether any nodes come from an image.
     pub fn has_node_image(&self) -> bool {
         self.declared_services().iter().any(|service| service.section.image.is_some())
     }
 
     /// Whether the containers of a service take further commands.
-    pub(crate) fn has_agent(&self, service: &Declared) -> bool {
+    pub(crate) fn has_agent(&self, service: &ServiceSection) -> bool {
         let Node { ready, post_start, stdin, .. } = &service.section;
         !service.is_of_node_section()
             || self.facts.has_live_commands
@@ -91,7 +94,7 @@ impl Adapter {
             || !post_start.is_empty()
     }
 
-    /// The images of its nodes and clients, which are unpacked if necessary.
+    /// The images of the nodes and clients, which are unpacked if necessary.
     pub fn images(&self) -> Result<Vec<Arc<Image>>, ImageError> {
         let of_nodes =
             self.declared_services().iter().map(|service| self.node_stage(service, None, None));
@@ -117,10 +120,10 @@ impl Adapter {
         Ok(container)
     }
 
-    /// The surroundings of a node; none if it has no image. `newer` is the image of an upgrade.
+    /// The image and the container of a node. `None` if it has no image. `newer` is the image of an upgrade.
     pub(crate) fn node_stage(
         &self,
-        service: &Declared,
+        service: &ServiceSection,
         newer: Option<&Source>,
         run: Option<&Path>,
     ) -> Result<Option<Stage>, ImageError> {
@@ -151,14 +154,14 @@ impl Adapter {
     }
 
     /// The image of a service whose entry point begins as root, and cannot change its user.
-    fn confined_root(&self, service: &Declared) -> Option<Arc<Image>> {
+    fn confined_root(&self, service: &ServiceSection) -> Option<Arc<Image>> {
         let image = self.image_of(service).ok()??;
         let is_root = Container::new(&image, service.section.user.as_deref()).ok()?.is_root();
         (is_root && !service.section.ordinary_user && !images::has_all_users()).then_some(image)
     }
 
     /// A sentence if the nodes of a service start with another user than their image names.
-    pub(super) fn user_remark(&self, service: &Declared) -> Option<String> {
+    pub(super) fn user_remark(&self, service: &ServiceSection) -> Option<String> {
         let owner = substitute_user(&service.section, &*self.confined_root(service)?)?;
         Some(format!(
             "{} starts as {owner}, the owner of its volume, because only a harness that runs as root lets a container change its user",
@@ -167,7 +170,7 @@ impl Adapter {
     }
 
     /// A hint for a node that has ended at its start, if its user may be the cause.
-    pub(crate) fn user_hint(&self, service: &Declared) -> Option<String> {
+    pub(crate) fn user_hint(&self, service: &ServiceSection) -> Option<String> {
         let image = self.confined_root(service)?;
         substitute_user(&service.section, &image).is_none().then(|| {
             format!(
@@ -178,7 +181,7 @@ impl Adapter {
         })
     }
 
-    /// The surroundings of a client program; none if it has no image.
+    /// The image and the container of a client program. `None` if it has no image.
     pub(crate) fn client_stage(&self, run: Option<&Path>) -> Result<Option<Stage>, ImageError> {
         let Some(image) = self.image(self.client.image.as_deref())? else { return Ok(None) };
         let container = self.container(&image, None, run, true)?;
@@ -205,7 +208,7 @@ impl Adapter {
 }
 
 /// A sentence for each limit that a service does not get on this machine.
-pub(super) fn limit_remarks(service: &Declared) -> impl Iterator<Item = String> {
+pub(super) fn limit_remarks(service: &ServiceSection) -> impl Iterator<Item = String> {
     service.section.ulimits.beyond_machine().map(|(resource, most)| {
         format!("the limit {resource} of {} is at most {most}, as on this machine", service.name)
     })

@@ -11,14 +11,14 @@ use platform::hosts::{Host, Hosts, Subnet};
 use super::Adapter;
 use super::mistake::Mistake;
 use super::sections::Node;
-use super::services::Declared;
+use super::services::ServiceSection;
 
 /// Stands for the address of the harness in `extra-hosts`.
 pub(super) const HOST_GATEWAY: &str = "host-gateway";
 const UNASSIGNED: Ipv4Addr = Ipv4Addr::UNSPECIFIED;
 
 impl Adapter {
-    /// None for `[node]`.
+    /// The addresses and names of the nodes of services. `None` for an adapter file with `[node]`.
     pub(super) fn assign_hosts(&self) -> Result<Option<Hosts>, Mistake> {
         if !self.has_services() {
             return Ok(None);
@@ -27,7 +27,7 @@ impl Adapter {
         let given = given.map_err(|reason| Mistake::new("network.subnet", reason))?;
         let subnet = given.unwrap_or(Subnet::USUAL);
         let mut taken = BTreeSet::new();
-        for Declared { field, section, .. } in self.declared_services() {
+        for ServiceSection { field, section, .. } in self.declared_services() {
             if let Some(address) = section
                 .addresses
                 .iter()
@@ -58,7 +58,12 @@ impl Adapter {
     }
 
     /// Lets the container of a service's node resolve the names of the run.
-    pub(crate) fn add_names(&self, container: &mut Container, service: &Declared, node: NodeId) {
+    pub(crate) fn add_names(
+        &self,
+        container: &mut Container,
+        service: &ServiceSection,
+        node: NodeId,
+    ) {
         let Some(hosts) = self.hosts() else { return };
         for (name, address) in
             service.section.extra_hosts.iter().filter_map(|entry| entry.split_once('='))
@@ -75,13 +80,13 @@ impl Adapter {
     }
 
     /// The hosts that share a network with a service, with the names that they have there.
-    fn seen_by(&self, viewer: &Declared, all: &Hosts) -> Hosts {
+    fn seen_by(&self, viewer: &ServiceSection, all: &Hosts) -> Hosts {
         let Node { networks, links, .. } = &viewer.section;
         let is_shared = |network: &String| networks.is_empty() || networks.contains_key(network);
         let owners = self.declared_services().iter().flat_map(|own| own.nodes().map(move |_| own));
         let named = self.named_hosts(is_shared).into_iter().zip(&all.nodes);
         let mut seen = Vec::new();
-        for ((mut host, assigned), Declared { name, section, .. }) in named.zip(owners) {
+        for ((mut host, assigned), ServiceSection { name, section, .. }) in named.zip(owners) {
             if section.networks.is_empty() || section.networks.keys().any(is_shared) {
                 host.address = assigned.address;
                 // A link hides every other meaning of its name.
@@ -100,7 +105,7 @@ impl Adapter {
     /// Programs without a name server of their own know the names of all links.
     fn add_links(&self, hosts: &mut [Host]) {
         for (alias, target) in self.declared_services().iter().flat_map(|own| &own.section.links) {
-            for node in self.service_named(target).into_iter().flat_map(Declared::nodes) {
+            for node in self.service_named(target).into_iter().flat_map(ServiceSection::nodes) {
                 let host = &mut hosts[usize::from(node.0) - 1];
                 if names(host).all(|name| name != alias) {
                     host.aliases.push(alias.clone());
@@ -116,7 +121,7 @@ impl Adapter {
             .as_ref()
             .filter(|name| self.compose.is_some() && !name.contains(char::is_whitespace));
         let mut hosts = Vec::new();
-        for Declared { name, section, numbers, .. } in self.declared_services() {
+        for ServiceSection { name, section, numbers, .. } in self.declared_services() {
             for index in 0..numbers.len() {
                 let numbered = format!("{name}-{}", index + 1);
                 let usual = if numbers.len() == 1 { name } else { &numbered };

@@ -39,14 +39,14 @@ const NUMBERS: [(&str, &str); 13] = [
 const ANY_NUMBER: &str = "options.seed settings node.env node.post-start.env node.ulimits client.env workload.operations.value";
 const OTHER_NUMBERS_MAX: &str = "1000000";
 
-/// Most elements of a list or a table.
+/// Maximum number of elements in a list or a table.
 const ELEMENTS_MAX: usize = 1_000;
 const LONG_LISTS: &str = "step matrix finding.idle-steps workload.operations.value";
 const LONG_LIST_MAX: usize = 10_000;
 /// Texts that may be lists with commas, and their greatest length.
 const TEXT_LISTS: &str = "options matrix";
 const TEXT_LIST_BYTES_MAX: usize = 10_000;
-/// A parameter of `setup` may be so many times its greatest listed value, which counts as at least 10.
+/// A parameter of `setup` may be this many times its greatest listed value, which counts as at least 10.
 const SETUP_FACTOR: u64 = 1_000;
 
 /// The text of a file of limited size, in any encoding that editors write.

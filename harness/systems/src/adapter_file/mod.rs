@@ -46,15 +46,14 @@ use workloads::registry;
 use workloads::workload::Workload;
 
 pub use self::agreement_rule::{AgreementRule, LoggedFact};
-pub(crate) use self::compose::translate_compose_file;
 pub use self::compose::{RECORDED_TRANSLATION, VariableHashes, explain_compose_file};
 pub use self::maxima::{from_bounded_toml, read_text};
 use self::mistake::Mistake;
 pub use self::own_fault::OwnFault;
-use self::own_workload::{OwnWorkload, WorkloadSection};
+use self::own_workload::{CustomWorkload, WorkloadSection};
 pub use self::run_options::run_options_in;
 pub use self::sections::{ExternalNodes, HuntRanges, LogRules};
-use self::services::Declared;
+use self::services::ServiceSection;
 use crate::access::{Login, Tls};
 use crate::own_load::{Images, OwnLoad};
 use crate::protocol::{self, Protocol};
@@ -68,7 +67,7 @@ pub struct Adapter {
     pub(crate) format: Syntax,
     name: Option<String>,
     about: String,
-    /// Names of the workloads that its client supports.
+    /// The names of the workloads that the system's client supports.
     pub workloads: Vec<String>,
     /// Expressions whose values all templates may use.
     variables: BTreeMap<String, Spanned<String>>,
@@ -81,10 +80,11 @@ pub struct Adapter {
     #[serde(rename = "limit")]
     limits: Vec<String>,
     pub(crate) node: sections::Node,
-    /// Replace `node`. Their fields are read once they are joined with those of `compose`.
+    /// The `[service.NAME]` tables, which replace `node`. Their fields are read once they are joined with those of
+    /// `compose`.
     #[serde(rename = "service")]
     service_tables: BTreeMap<String, Spanned<toml::Table>>,
-    /// A compose file whose services it has.
+    /// A compose file from which the services are taken.
     compose: Option<String>,
     network: sections::Network,
     pub(crate) tests: sections::Tests,
@@ -143,7 +143,7 @@ struct Facts {
     install: &'static str,
     least_version: &'static str,
     settings: &'static [Setting],
-    workloads: Vec<OwnWorkload>,
+    workloads: Vec<CustomWorkload>,
     /// The variables that the templates of commands and files name.
     variables: BTreeSet<String>,
     /// The words of all commands, as templates.
@@ -151,7 +151,7 @@ struct Facts {
     own_faults: Vec<OwnFault>,
     fault_commands: Vec<FaultCommand>,
     tls: Option<Tls>,
-    services: Vec<Declared>,
+    services: Vec<ServiceSection>,
     hosts: Option<Hosts>,
     storage: storage::Storage,
     /// The adapter file that stands for the compose file.
@@ -206,7 +206,7 @@ pub(crate) fn find_program(field: &str, program: &str) -> Result<(), Mistake> {
 }
 
 impl Adapter {
-    /// Reads an adapter file from a file, which may be a compose file.
+    /// Reads an adapter file, or a compose file in its place.
     pub fn read(path: &Path) -> Result<Adapter, AdapterError> {
         let origin = path.display().to_string();
         let failed = |source| AdapterError::Read { path: origin.clone(), source };
@@ -216,8 +216,8 @@ impl Adapter {
         Adapter::parse(&text, &origin, whole.parent().unwrap_or(&whole))
     }
 
-    /// Reads an adapter file from its text. `origin` names it in errors, and its paths are relative
-    /// to the absolute path `here`.
+    /// Parses an adapter file from its text. `origin` names it in errors, and its paths are relative to the absolute
+    /// path `here`.
     pub fn parse(text: &str, origin: &str, here: &Path) -> Result<Adapter, AdapterError> {
         let malformed = |reason| AdapterError::Malformed { path: origin.to_owned(), reason };
         let mut adapter: Adapter = from_bounded_toml(text)
@@ -237,7 +237,7 @@ impl Adapter {
         Adapter::parse(text, name, Path::new(""))
     }
 
-    /// The folder of its file; none for a built-in adapter file.
+    /// The folder of the adapter file. `None` for a built-in adapter file.
     pub fn folder(&self) -> Option<&Path> {
         (!self.is_built_in()).then_some(&self.here)
     }
@@ -265,7 +265,7 @@ impl Adapter {
             leak(install.unwrap_or("install it, or correct `command` of [version]"));
         self.facts.least_version = leak(&self.version.least);
         for (name, section) in &self.own_workloads {
-            self.facts.workloads.push(OwnWorkload::new(name, section, &self.here)?);
+            self.facts.workloads.push(CustomWorkload::new(name, section, &self.here)?);
         }
         field_check::workloads(self)?;
         self.inherit();
@@ -302,7 +302,7 @@ impl Adapter {
         }
     }
 
-    /// Takes the settings of clients and the promises from the built-in system of the protocol.
+    /// Takes the client settings and the guarantees from the built-in system of the protocol.
     fn inherit(&mut self) {
         let protocol = self.protocol().filter(|_| !self.is_built_in());
         let Some(model) = protocol.and_then(crate::adapter_file) else { return };
@@ -345,7 +345,7 @@ impl Adapter {
         self.facts.name
     }
 
-    /// The entry of [`SYSTEMS`](crate::SYSTEMS) that runs a file with this adapter file.
+    /// The entry of [`SYSTEMS`](crate::SYSTEMS) that runs this adapter file.
     pub fn entry(&self) -> &'static SystemEntry {
         if self.external.is_some() {
             &crate::adapted::running_cluster::ENTRY
@@ -418,7 +418,7 @@ impl Adapter {
         own.map_or_else(|| workloads::registry::effects(workload), |own| &own.effects)
     }
 
-    /// Whether it has no client, so that its own test commands or services make the load.
+    /// Whether the system has no client, so that its own test commands or services make the load.
     pub fn has_own_load(&self) -> bool {
         let sections::Client { run, image, protocol, .. } = &self.client;
         self.has_services() && run.is_empty() && image.is_none() && protocol.is_none()
@@ -522,7 +522,7 @@ impl Adapter {
             && (self.has_services() || self.has_node_image() || self.node.own_ports.unwrap_or(true))
     }
 
-    /// Whether the system has the commands for this task of an operator.
+    /// Whether the system has the admin commands for this task.
     pub fn has_operator(&self, operator: Operator) -> bool {
         let command = match operator {
             Operator::Members => &self.operators.add,
@@ -552,7 +552,7 @@ impl Adapter {
         !self.replica.digest.is_empty()
     }
 
-    /// Whether the nodes tell their states, so that replicas can be compared.
+    /// Whether the nodes report their states, so that replicas can be compared.
     pub fn tells_states(&self) -> bool {
         let by_protocol = self.protocol().is_some_and(|name| ["store", "etcd"].contains(&name));
         self.has_digest() || by_protocol && self.external.is_none()
@@ -609,7 +609,7 @@ impl Adapter {
         &self.facts.own_faults
     }
 
-    /// Those of [`Self::own_faults`] that break something.
+    /// The faults of [`Self::own_faults`] that break something.
     pub fn fault_commands(&self) -> &[FaultCommand] {
         &self.facts.fault_commands
     }

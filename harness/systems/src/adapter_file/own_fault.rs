@@ -8,7 +8,7 @@ use super::{Adapter, FaultCommand, sections};
 /// A `[[fault]]` of an adapter file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OwnFault {
-    /// Its name, which a step has as its variant.
+    /// The fault's name, which a step gives as its variant.
     pub name: String,
     /// The commands that break and repair something; none for an administrative command.
     pub commands: Option<FaultCommand>,
@@ -17,7 +17,7 @@ pub struct OwnFault {
 }
 
 impl OwnFault {
-    /// An administrative command that works in all worlds.
+    /// An administrative command that works in real and in simulated runs.
     pub fn administrative(name: &str) -> OwnFault {
         OwnFault { name: name.to_owned(), commands: None, works_simulated: Some(true) }
     }

@@ -27,7 +27,7 @@ pub(super) struct WorkloadSection {
     /// Whether operations have no key.
     #[serde(default)]
     pub(super) one_object: bool,
-    /// Whether it must fail if all nodes lose their data.
+    /// Whether the workload must fail if all nodes lose their data.
     pub(super) keeps_data: Option<bool>,
     operations: Vec<OperationSection>,
 }
@@ -36,7 +36,7 @@ pub(super) struct WorkloadSection {
 #[serde(deny_unknown_fields)]
 struct OperationSection {
     f: String,
-    /// None for the default of a familiar name.
+    /// The operation's effect. `None` for the default of a well-known name.
     effect: Option<Effect>,
     weight: Option<u32>,
     value: Option<serde_json::Value>,
@@ -49,25 +49,25 @@ struct OperationSection {
 
 /// A workload of an adapter file.
 #[derive(Clone)]
-pub(super) struct OwnWorkload {
+pub(super) struct CustomWorkload {
     pub(super) workload: &'static Workload,
     pub(super) effects: Effects,
     operations: Vec<WeightedOperation>,
     is_one_object: bool,
 }
 
-impl std::fmt::Debug for OwnWorkload {
+impl std::fmt::Debug for CustomWorkload {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter.write_str(self.workload.name)
     }
 }
 
-impl OwnWorkload {
+impl CustomWorkload {
     pub(super) fn new(
         name: &str,
         section: &WorkloadSection,
         here: &Path,
-    ) -> Result<OwnWorkload, Mistake> {
+    ) -> Result<CustomWorkload, Mistake> {
         let field = format!("workload.{name}");
         let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_".contains(letter);
         if !name.starts_with(char::is_alphanumeric) || !name.chars().all(is_plain) {
@@ -118,7 +118,7 @@ impl OwnWorkload {
             vec![expected].leak(),
         );
         let workload = Box::leak(Box::new(workload));
-        Ok(OwnWorkload { workload, effects, operations, is_one_object: section.one_object })
+        Ok(CustomWorkload { workload, effects, operations, is_one_object: section.one_object })
     }
 
     pub(super) fn generator(&self, options: &GeneratorOptions) -> WeightedGenerator {

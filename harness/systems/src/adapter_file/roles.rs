@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Adapter;
 use super::sections::MayFinish;
-use super::services::Declared;
+use super::services::ServiceSection;
 use crate::service::Exposure;
 
 fn sentence(name: &str, role: &str, field: &str) -> String {
@@ -13,16 +13,16 @@ fn sentence(name: &str, role: &str, field: &str) -> String {
 }
 
 impl Adapter {
-    pub(super) fn has_commands_in(&self, service: &Declared) -> bool {
+    pub(super) fn has_commands_in(&self, service: &ServiceSection) -> bool {
         self.own_load().is_some_and(|load| service.nodes().any(|node| load.has_commands_on(node)))
     }
 
-    fn has_drivers_in(&self, service: &Declared) -> bool {
+    fn has_drivers_in(&self, service: &ServiceSection) -> bool {
         self.own_load().is_some_and(|load| service.nodes().any(|node| load.has_drivers_on(node)))
     }
 
-    /// A sentence if a server gets no disk faults, although nobody asked for that.
-    pub(super) fn spared_disk(&self, service: &Declared) -> Option<String> {
+    /// A sentence if a server gets no disk faults, although the adapter file did not ask for that.
+    pub(super) fn spared_disk(&self, service: &ServiceSection) -> Option<String> {
         let is_spared = service.section.load.is_none()
             && self.has_drivers_in(service)
             && !self.is_load(service);
@@ -36,9 +36,9 @@ impl Adapter {
     }
 
     /// Whether a service only runs test commands against other services.
-    pub(super) fn is_load(&self, service: &Declared) -> bool {
+    pub(super) fn is_load(&self, service: &ServiceSection) -> bool {
         let all = self.declared_services();
-        let looks_like_load = |service: &Declared| {
+        let looks_like_load = |service: &ServiceSection| {
             let is_awaited =
                 all.iter().any(|other| other.section.after.contains_key(&service.name));
             let is_plain = match service.section.may_finish {
@@ -48,7 +48,7 @@ impl Adapter {
             !is_awaited
                 && (self.has_drivers_in(service) || self.has_commands_in(service) && is_plain)
         };
-        let is_server = |other: &Declared| {
+        let is_server = |other: &ServiceSection| {
             !other.section.job && !other.section.load.unwrap_or_else(|| looks_like_load(other))
         };
         service
@@ -57,13 +57,13 @@ impl Adapter {
             .unwrap_or_else(|| looks_like_load(service) && all.iter().any(is_server))
     }
 
-    pub(super) fn may_finish(&self, service: &Declared) -> bool {
+    pub(super) fn may_finish(&self, service: &ServiceSection) -> bool {
         service.section.may_finish.is_some_and(|may| may != MayFinish::No)
             && !self.has_commands_in(service)
             && !self.client.services.contains(&service.name)
     }
 
-    pub(super) fn exposures(&self, service: &Declared) -> BTreeSet<Exposure> {
+    pub(super) fn exposures(&self, service: &ServiceSection) -> BTreeSet<Exposure> {
         let section = &service.section;
         let is_spared = |(word, exposure): &(&str, Exposure)| match exposure {
             _ if section.job
@@ -101,8 +101,8 @@ impl Adapter {
         sentences
     }
 
-    fn role(&self, service: &Declared) -> Vec<String> {
-        let Declared { name, section, .. } = service;
+    fn role(&self, service: &ServiceSection) -> Vec<String> {
+        let ServiceSection { name, section, .. } = service;
         let guess = |role: &str, field: &str| sentence(name, role, field);
         if section.job {
             return vec![format!("{name} is a job: it must exit with 0 before the load begins")];
@@ -129,7 +129,7 @@ impl Adapter {
             },
             false => guess("is a server: it must stay up", "may-finish = true"),
         }];
-        let has_same_image = |other: &Declared| {
+        let has_same_image = |other: &ServiceSection| {
             other.name != *name
                 && !other.section.job
                 && !self.is_load(other)

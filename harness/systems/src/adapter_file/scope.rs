@@ -16,11 +16,11 @@ use serde_json::json;
 
 use super::mistake::Mistake;
 use super::sections::{Argument, Group, Scalar};
-use super::services::Declared;
+use super::services::ServiceSection;
 use super::{Adapter, Syntax, placeholders};
 use crate::{NodeContext, Settings, SystemOptions, installed};
 
-/// Most instructions of one template, and most arguments of one command.
+/// Maximum number of instructions in one template, and (below) of arguments in one command.
 const FUEL: u64 = 1_000_000;
 const ARGUMENTS_MAX: usize = 10_000;
 /// The fields of a [`peer`].
@@ -123,13 +123,14 @@ impl<'a> Scope<'a> {
         if !adapter.has_services() {
             return self;
         }
-        let nodes =
-            |service: &'a Declared| (service.name.as_str(), peers(&adapter.addresses_of(service)));
+        let nodes = |service: &'a ServiceSection| {
+            (service.name.as_str(), peers(&adapter.addresses_of(service)))
+        };
         self.with("services", by_name(adapter.declared_services().iter().map(nodes)))
     }
 
     /// Adds the place of a node in its service, whose nodes are its peers.
-    pub(crate) fn in_service(self, service: &Declared, node: NodeId) -> Scope<'a> {
+    pub(crate) fn in_service(self, service: &ServiceSection, node: NodeId) -> Scope<'a> {
         if service.is_of_node_section() {
             return self;
         }
@@ -269,7 +270,7 @@ impl<'a> Scope<'a> {
         Ok(template.undeclared_variables(true))
     }
 
-    /// The same of an expression.
+    /// The variables that an expression names, with their attributes.
     pub(super) fn named_in_expression(text: &str) -> Result<HashSet<String>, String> {
         let expression = ENVIRONMENT.compile_expression_owned(text.to_owned()).map_err(reason)?;
         Ok(expression.undeclared_variables(true))

@@ -64,7 +64,7 @@ pub(crate) struct Group {
     pub(crate) args: Command,
 }
 
-/// `NAME in EXPRESSION`.
+/// A loop over a list, written as `NAME in EXPRESSION`.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct Each {
@@ -95,7 +95,7 @@ pub(crate) struct Node {
     pub(crate) keeps_data: Option<bool>,
     pub(crate) working_folder: Option<String>,
     pub(crate) mounts: Vec<Mount>,
-    /// Empty for none, even if the image has a health check.
+    /// The health check. An empty command means no check, even if the image has one.
     pub(crate) ready: Option<Command>,
     #[serde(deserialize_with = "duration")]
     pub(crate) ready_timeout: Option<Duration>,
@@ -112,7 +112,7 @@ pub(crate) struct Node {
     pub(crate) ulimits: Ulimits,
     pub(crate) drop_capabilities: Vec<String>,
     pub(crate) literal: bool,
-    /// The command that gets its image.
+    /// The command that fetches the service's image.
     pub(crate) install: Option<String>,
     // Only a service has the rest.
     pub(crate) nodes: Option<u16>,
@@ -130,21 +130,21 @@ pub(crate) struct Node {
     pub(crate) not_data: Vec<String>,
     pub(crate) extra_hosts: Vec<String>,
     pub(crate) name_server: Option<bool>,
-    /// Its further names in each of its networks. Without any it is in all networks.
+    /// The service's aliases in each of its networks. Without any it is in all networks.
     pub(crate) networks: BTreeMap<String, Vec<String>>,
-    /// The names that only it has for other services.
+    /// The aliases that only this service has for other services.
     pub(crate) links: BTreeMap<String, String>,
 }
 
-/// The meaning of an end with status 0.
+/// The meaning of a service's exit with status 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "Scalar")]
 pub(crate) enum MayFinish {
     Yes,
     No,
-    /// It leaves the run without a verdict.
+    /// The exit makes the run inconclusive.
     Unknown,
-    /// The same, unless it came before all faults and nothing uses the service.
+    /// Like `Unknown`, unless the exit came before all faults and nothing uses the service.
     IfUnused,
 }
 
@@ -162,7 +162,7 @@ impl TryFrom<Scalar> for MayFinish {
     }
 }
 
-/// A folder or a file of a container that is not one of its image.
+/// A folder or a file that is mounted into a container.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub(crate) struct Mount {
@@ -414,7 +414,7 @@ pub(crate) struct Fault {
     pub(crate) heal: Command,
     #[serde(default)]
     pub(crate) run: Command,
-    /// Whether it is the command of this name that the protocol has.
+    /// Whether the fault is the protocol's own command of this name.
     #[serde(default)]
     pub(crate) protocol: bool,
     #[serde(rename = "sealed")]
@@ -438,7 +438,7 @@ pub(crate) struct Pattern(pub(crate) Regex);
 pub(crate) struct Scalar {
     pub(crate) text: String,
     pub(crate) is_string: bool,
-    /// Whether it is no template.
+    /// Whether the text is literal, and not a template.
     pub(crate) is_literal: bool,
 }
 

@@ -10,7 +10,7 @@ use super::field_check::{require, unknown};
 use super::hosts::HOST_GATEWAY;
 use super::mistake::Mistake;
 use super::sections::{MayFinish, Mount, Node};
-use super::services::{Declared, signal};
+use super::services::{ServiceSection, signal};
 use super::{Adapter, Syntax};
 use crate::service::{Condition, Exposure};
 
@@ -81,7 +81,10 @@ fn only_for_services(section: &Node) -> Result<(), Mistake> {
         .try_for_each(|(name, is_given)| require(!is_given, &format!("node.{name}"), reason))
 }
 
-fn container(adapter: &Adapter, Declared { field, section, .. }: &Declared) -> Result<(), Mistake> {
+fn container(
+    adapter: &Adapter,
+    ServiceSection { field, section, .. }: &ServiceSection,
+) -> Result<(), Mistake> {
     let of_images = [
         ("entrypoint", section.entrypoint.is_some()),
         ("user", section.user.is_some()),
@@ -167,8 +170,8 @@ fn mount(adapter: &Adapter, mount: &Mount) -> Result<(), String> {
     Ok(())
 }
 
-fn place_among_others(adapter: &Adapter, service: &Declared) -> Result<(), Mistake> {
-    let Declared { name, field, section, numbers } = service;
+fn place_among_others(adapter: &Adapter, service: &ServiceSection) -> Result<(), Mistake> {
+    let ServiceSection { name, field, section, numbers } = service;
     let has_start = !section.start.is_empty() || section.image.is_some();
     require(
         has_start,

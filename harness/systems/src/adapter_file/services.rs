@@ -18,12 +18,12 @@ use crate::service::{RestartPolicy, Service};
 
 /// The port in the addresses of a service that names none, as on the platforms.
 const USUAL_PORT: u16 = 7000;
-/// Most nodes of a run.
+/// Maximum number of nodes in a run.
 const NODES_MAX: u16 = 50;
 
 /// The section of a service.
 #[derive(Debug, Clone)]
-pub(crate) struct Declared {
+pub(crate) struct ServiceSection {
     pub(crate) name: String,
     /// The path of the section: `node`, or `service.NAME`.
     pub(crate) field: String,
@@ -32,7 +32,7 @@ pub(crate) struct Declared {
     pub(crate) numbers: RangeInclusive<u16>,
 }
 
-impl Declared {
+impl ServiceSection {
     pub(crate) fn is_of_node_section(&self) -> bool {
         self.field == "node"
     }
@@ -86,7 +86,10 @@ fn keep_literal(section: &mut Node) {
 impl Adapter {
     /// Reads the sections of all services. `inherited` are those of a compose file, whose fields the
     /// adapter file's own replace.
-    pub(super) fn read_services(&self, inherited: toml::Table) -> Result<Vec<Declared>, Mistake> {
+    pub(super) fn read_services(
+        &self,
+        inherited: toml::Table,
+    ) -> Result<Vec<ServiceSection>, Mistake> {
         let as_table =
             |(name, value): (String, toml::Value)| Some((name, value.as_table()?.clone()));
         let mut tables: Vec<(String, toml::Table)> =
@@ -113,12 +116,12 @@ impl Adapter {
                 );
                 return Err(Mistake::new(format!("{field}.nodes"), reason));
             }
-            all.push(Declared { name, field, section, numbers: next..=next + count - 1 });
+            all.push(ServiceSection { name, field, section, numbers: next..=next + count - 1 });
             next += count;
         }
         if all.is_empty() {
             let name = "node".to_owned();
-            all.push(Declared {
+            all.push(ServiceSection {
                 field: name.clone(),
                 name,
                 section: self.node.clone(),
@@ -131,21 +134,21 @@ impl Adapter {
         Ok(all)
     }
 
-    pub(crate) fn declared_services(&self) -> &[Declared] {
+    pub(crate) fn declared_services(&self) -> &[ServiceSection] {
         &self.facts.services
     }
 
-    pub(crate) fn service_named(&self, name: &str) -> Option<&Declared> {
+    pub(crate) fn service_named(&self, name: &str) -> Option<&ServiceSection> {
         self.declared_services().iter().find(|service| service.name == name)
     }
 
-    pub(crate) fn service_of(&self, node: NodeId) -> std::io::Result<&Declared> {
+    pub(crate) fn service_of(&self, node: NodeId) -> std::io::Result<&ServiceSection> {
         let found =
             self.declared_services().iter().find(|service| service.numbers.contains(&node.0));
         found.ok_or_else(|| std::io::Error::other(format!("the adapter file has no node {node}")))
     }
 
-    /// The number of nodes that clients talk to, in a run with so many.
+    /// The number of nodes that clients talk to, in a run with `nodes` nodes.
     pub fn served_nodes(&self, nodes: u16) -> usize {
         let served = self.services(nodes).into_iter().filter(|service| service.is_served);
         served.map(|service| service.nodes.len()).sum()
@@ -169,14 +172,14 @@ impl Adapter {
     }
 
     /// The nodes of a service with their addresses; empty for `[node]`.
-    pub(crate) fn addresses_of(&self, service: &Declared) -> BTreeMap<NodeId, SocketAddr> {
+    pub(crate) fn addresses_of(&self, service: &ServiceSection) -> BTreeMap<NodeId, SocketAddr> {
         let port = service.section.port.unwrap_or(USUAL_PORT);
         let address =
             |node: NodeId| Some((node, (self.hosts()?.get(node.0)?.address, port).into()));
         service.nodes().filter_map(address).collect()
     }
 
-    fn is_served(&self, service: &Declared) -> bool {
+    fn is_served(&self, service: &ServiceSection) -> bool {
         match &self.facts.own_load {
             Some(load) if load.has_commands() => {
                 service.nodes().any(|node| load.has_commands_on(node))
@@ -186,7 +189,7 @@ impl Adapter {
         }
     }
 
-    /// The services of a run that asks for so many nodes.
+    /// The services of a run that asks for `nodes` nodes.
     pub fn services(&self, nodes: u16) -> Vec<Service> {
         if self.declared_services().is_empty() {
             return vec![Service::single(nodes)];
@@ -194,8 +197,8 @@ impl Adapter {
         self.declared_services().iter().map(|declared| self.service(declared, nodes)).collect()
     }
 
-    fn service(&self, declared: &Declared, nodes: u16) -> Service {
-        let Declared { name, section, .. } = declared;
+    fn service(&self, declared: &ServiceSection, nodes: u16) -> Service {
+        let ServiceSection { name, section, .. } = declared;
         // A run has loaded its images before, and reported their errors.
         let image = self.image_of(declared).ok().flatten();
         let usual = Service::single(nodes);
@@ -234,7 +237,7 @@ impl Adapter {
 
     /// The nodes of each service, such as `db: n1, n2; proxy: n3`; none for `[node]`.
     pub fn legend(&self) -> Option<String> {
-        let of_service = |service: &Declared| {
+        let of_service = |service: &ServiceSection| {
             let nodes = Vec::from_iter(service.nodes().map(|node| node.to_string()));
             format!("{}: {}", service.name, nodes.join(", "))
         };
@@ -243,7 +246,8 @@ impl Adapter {
     }
 }
 
-/// A table such as `env` keeps the entries that the adapter file does not have.
+/// Overrides inherited fields with the adapter file's own. A table such as `env` keeps the entries that the adapter
+/// file does not have.
 fn replace_fields(inherited: &mut toml::Table, own: toml::Table) {
     for (name, value) in own {
         match (inherited.get_mut(&name), value) {

@@ -11,7 +11,7 @@ use platform::NodeId;
 
 use super::Adapter;
 use super::sections::Mount;
-use super::services::Declared;
+use super::services::ServiceSection;
 use crate::own_load::TEMPLATES;
 use crate::service::Exposure;
 
@@ -35,13 +35,13 @@ pub(crate) struct SharedMount {
     pub(crate) below: PathBuf,
     /// The name of its folder.
     pub(crate) name: String,
-    /// None if it is in memory.
+    /// The node on whose disk the files lie. `None` if they are in memory.
     pub(crate) disk: Option<NodeId>,
 }
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Storage {
-    /// By service and path.
+    /// The shared mounts, by service and path.
     shared: BTreeMap<String, BTreeMap<String, SharedMount>>,
     /// The sets of nodes that get disk faults together.
     machines: Vec<BTreeSet<NodeId>>,
@@ -50,7 +50,7 @@ pub(crate) struct Storage {
 
 /// One mount of one service.
 struct Use<'a> {
-    service: &'a Declared,
+    service: &'a ServiceSection,
     mount: &'a Mount,
     origin: Origin,
 }
@@ -142,7 +142,7 @@ impl Storage {
         storage
     }
 
-    /// Jobs do not count, because they end before the first fault.
+    /// Chooses the node on whose disk a shared mount lies. Jobs do not count, because they end before the first fault.
     fn choose_disk(&mut self, adapter: &Adapter, uses: &[Use<'_>]) -> Option<NodeId> {
         let running = || {
             uses.iter().filter(|own| !own.service.section.job && !own.service.is_of_node_section())
@@ -169,12 +169,12 @@ impl Storage {
         Some(owner)
     }
 
-    pub(crate) fn shared(&self, service: &Declared, mount: &Mount) -> Option<&SharedMount> {
+    pub(crate) fn shared(&self, service: &ServiceSection, mount: &Mount) -> Option<&SharedMount> {
         self.shared.get(&service.name)?.get(&mount.path)
     }
 
     /// The nodes that get disk faults together with this service; empty if its nodes share no disk.
-    pub(super) fn machine_of(&self, service: &Declared) -> Vec<NodeId> {
+    pub(super) fn machine_of(&self, service: &ServiceSection) -> Vec<NodeId> {
         let own =
             self.machines.iter().find(|nodes| service.nodes().any(|node| nodes.contains(&node)));
         own.into_iter().flatten().copied().collect()

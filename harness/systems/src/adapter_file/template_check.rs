@@ -8,7 +8,7 @@ use platform::NodeId;
 use super::mistake::Mistake;
 use super::scope::{Scope, by_name, peer};
 use super::sections::{Argument, Scalar};
-use super::services::Declared;
+use super::services::ServiceSection;
 use super::{Adapter, Syntax, placeholders};
 use crate::{FsyncMode, NodeContext, ReadMode, Settings, StorageMode, SystemOptions};
 
@@ -170,8 +170,13 @@ struct Checker {
 }
 
 impl Checker {
-    fn service(&mut self, start: &Scope<'_>, running: &Scope<'_>, service: &Declared) -> Checked {
-        let Declared { field, section, .. } = service;
+    fn service(
+        &mut self,
+        start: &Scope<'_>,
+        running: &Scope<'_>,
+        service: &ServiceSection,
+    ) -> Checked {
+        let ServiceSection { field, section, .. } = service;
         for (name, command) in
             [("start", &section.start), ("restart", &section.restart), ("join", &section.join)]
         {
@@ -281,7 +286,8 @@ impl Checker {
         Ok(true)
     }
 
-    /// The text of a file may have braces of its own; those in a word are probably a mistake.
+    /// Checks one word of a command. The text of a file may have braces of its own; those in a word are probably a
+    /// mistake.
     fn word(&mut self, scope: &Scope<'_>, field: &str, text: &str) -> Checked {
         let checked = match self.syntax {
             Syntax::Placeholders => placeholders::check(text, scope.get("node").is_some()),

@@ -1,4 +1,4 @@
-//! The installed version of a described system, and the runs that it cannot make.
+//! The installed version of an adapter file's system, and the runs that this version does not support.
 
 use std::io;
 use std::path::Path;

@@ -24,7 +24,7 @@ use super::{completion_of, start};
 use crate::outcome::{Change, Failure, completion_by};
 use crate::{BoxFuture, Client, Completion};
 
-/// Most requests that a program has not read yet.
+/// Maximum number of requests that a program has not read yet.
 const UNREAD_MAX: usize = 4096;
 
 /// A request with the fields that only concurrent programs get.

@@ -1,10 +1,10 @@
 //! The errors that a history has for a client program that broke the protocol.
 
-/// The start of each such error. Errors of the program's own replies are recorded as they are.
+/// The prefix of the error for a program that exited. Errors in the program's own replies are recorded as they are.
 pub(super) const ENDED: &str = "the client program ended";
 pub(super) const ANSWERED: &str = "the client program answered";
 pub(super) const WROTE: &str = "the client program wrote";
-/// The same for correct replies to `open` and to `status` which say that the node does not serve.
+/// The error prefixes for correct replies to `open` and to `status` which say that the node does not serve.
 pub(super) const NOT_OPEN: &str = "the client program did not open";
 pub(super) const NOT_OK: &str = "the client program answered without `ok`";
 
@@ -18,17 +18,17 @@ const OWN_STARTS: [&str; 5] = [
 ];
 const PLACEHOLDERS: [&str; 3] = ["no answer", "no error", "gave no error"];
 
-/// A way in which a client program fails. A timeout is none, because the node may be the cause.
+/// A way in which a client program fails. A timeout does not count, because the node may be the cause.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClientFailure {
-    /// It ended instead of replying.
+    /// The program exited instead of replying.
     Ended,
-    /// Its output was no reply to the request.
+    /// The program's output was no reply to the request.
     WrongReply,
 }
 
 impl ClientFailure {
-    /// Whether an error of `open` or `status` is no failure of the program, but its word on the node.
+    /// Whether an error of `open` or `status` is the program's report about its node, and no failure of the program.
     pub fn is_refusal(error: &str) -> bool {
         [NOT_OPEN, NOT_OK].iter().any(|refusal| error.contains(refusal))
     }

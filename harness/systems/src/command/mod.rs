@@ -75,7 +75,7 @@ pub(crate) struct ClientPrograms {
 /// seconds on a busy machine.
 const START_LIMIT: Duration = Duration::from_secs(30);
 const STILL_STARTING: &str = "the client program is still starting";
-/// Statuses of each node while a cluster starts, with one to spare.
+/// The number of status requests to each node that a cluster's start has time for, with one to spare.
 const STATUSES_OF_A_START: u32 = 4;
 
 impl ClientPrograms {
@@ -201,7 +201,7 @@ struct AdaptedClient {
     address: SocketAddr,
     workload: &'static str,
     state: ClientState,
-    /// Whether another client may get its program afterwards.
+    /// Whether another client may reuse this client's program afterwards.
     is_reusable: bool,
 }
 

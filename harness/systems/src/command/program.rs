@@ -242,7 +242,8 @@ fn present<'de, D: Deserializer<'de>>(field: D) -> Result<Option<Value>, D::Erro
     Value::deserialize(field).map(Some)
 }
 
-/// Other fields of a reply are ignored, so a program may use such a name for something else.
+/// Deserializes a field only if its value has the expected type. Other fields of a reply are ignored, so a program may
+/// use such a name for something else.
 fn if_it_fits<'de, D: Deserializer<'de>, T: DeserializeOwned>(
     field: D,
 ) -> Result<Option<T>, D::Error> {

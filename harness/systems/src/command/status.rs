@@ -15,13 +15,13 @@ use super::program::{Program, Reply, ReplyKind, Request, RunContext};
 use super::{ClientFailure, start};
 use crate::{NodeStatus, STATUS_PATIENCE};
 
-/// Callers wait for this many times the usual answer of the slowest node.
+/// The status timeout is this many times the usual response time of the slowest node.
 const TIMES_SLOWEST: u32 = 4;
-/// The usual answer is the median of so many, because one answer may have waited for a paused node.
+/// The usual response time is the median of this many responses, because one may have waited for a paused node.
 const ANSWERS_KEPT: usize = 3;
 const LIMIT_HINT: &str = "`status-timeout` of [client] sets the limit";
 
-/// Locked during a request, and none if no program runs.
+/// The status program of one node, or `None` if none runs. Locked during a request.
 type Place = Arc<AsyncMutex<Option<Program>>>;
 
 /// The programs that report the status of nodes.
@@ -30,14 +30,14 @@ pub(super) struct StatusPrograms {
     concurrent: Option<Arc<ConcurrentPrograms>>,
     /// By the address of the node.
     programs: Mutex<HashMap<SocketAddr, Place>>,
-    /// The programs whose requests nobody waits for. One that answers may be back before a new program
-    /// has started.
+    /// The programs whose requests no caller waits for any more. One that answers may be back before a new program has
+    /// started.
     abandoned: Mutex<HashMap<SocketAddr, Place>>,
     /// The times that the latest answers of each node took.
     answers: Mutex<HashMap<SocketAddr, VecDeque<Duration>>>,
     /// The reason why the last request failed.
     failure: Mutex<Option<String>>,
-    /// The same for each node, unless a later request succeeded.
+    /// The reason why the last request to each node failed, unless a later request succeeded.
     errors: Mutex<HashMap<SocketAddr, String>>,
 }
 
@@ -99,7 +99,7 @@ impl StatusPrograms {
         Some(NodeStatus { committed, wall_clock, ..NodeStatus::leading(leads, term) })
     }
 
-    /// The same with the whole reply.
+    /// Like `ask`, but returns the whole reply.
     pub(super) async fn reply(self: &Arc<Self>, address: SocketAddr) -> Option<Reply> {
         let program = {
             let mut programs = self.programs.lock();
@@ -152,7 +152,7 @@ impl StatusPrograms {
         Ok((reply, began.elapsed()))
     }
 
-    /// The same from the node's own program.
+    /// Asks the node's own status program. Returns the reply, and the time that it took.
     async fn ask_own(
         &self,
         mut place: OwnedMutexGuard<Option<Program>>,

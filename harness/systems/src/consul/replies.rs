@@ -7,7 +7,7 @@ use workloads::workload::Interface;
 use super::client::ConsulClient;
 use crate::ReadMode;
 use crate::access::Access;
-use crate::replies::{Case, Frame, Operation, Played};
+use crate::replies::{Case, Frame, MockServer, Operation};
 
 const WRITE: Operation = Operation { interface: Interface::Register, f: "write", value: "3" };
 
@@ -16,8 +16,8 @@ fn case(reply: &'static str, recorded: EventKind, because: &'static str) -> Case
     Case { operation: WRITE, reply, bytes, recorded, because }
 }
 
-pub(crate) fn played() -> Played {
-    Played {
+pub(crate) fn played() -> MockServer {
+    MockServer {
         system: "Consul",
         client: |address, interface| {
             let (access, read_mode) = (Access::default(), ReadMode::Linearizable);

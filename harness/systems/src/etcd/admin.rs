@@ -1,4 +1,4 @@
-//! Operator commands: the leadership, the members, compaction and defragmentation.
+//! Admin commands: the leadership, the members, compaction and defragmentation.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -32,11 +32,11 @@ const DEFRAGMENT: &str = "defragment";
 /// The administrative commands that an adapter file may name.
 pub(super) const COMMANDS: &[&str] = &[COMPACT, DEFRAGMENT];
 
-/// One of so many compactions is followed by a defragmentation, which blocks the member.
+/// One in this many compactions is followed by a defragmentation, which blocks the member.
 const DEFRAGMENT_EVERY: i64 = 4;
-/// etcd keeps so many entries of its log behind a snapshot; version 3.4 has no option for it.
+/// etcd keeps this many entries of its log behind a snapshot; version 3.4 has no option for it.
 const ENTRIES_KEPT: u64 = 5_000;
-/// A member that is so many entries behind the leader is taken to be cut off.
+/// A member that is this many entries behind the leader is taken to be cut off.
 const BEHIND: u64 = 10;
 /// Number of entries that are appended at the same time.
 const BATCH: u64 = 250;
@@ -188,7 +188,7 @@ async fn within<T>(
     Err(AdminError { what, reason })
 }
 
-/// Gives one of [`COMMANDS`].
+/// Runs one of [`COMMANDS`].
 pub(super) async fn run_command(access: &Access, call: &CommandCall) -> Result<String, String> {
     let node = call.target;
     let command = async {

@@ -14,7 +14,7 @@ use crate::access::Access;
 const TIMEOUT: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Tries so many times to write a MiB to one key.
+/// Writes a MiB to one key, in `writes` attempts.
 pub(super) async fn fill(access: Access, address: SocketAddr, writes: u64) {
     let Ok(session) = Session::open(&access, address).await else { return };
     let key = Bytes::from(access.prefix('/') + "filler");

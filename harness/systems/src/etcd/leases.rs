@@ -114,8 +114,8 @@ async fn renew(connection: &Connection, lease: i64) -> Result<i64, Failure> {
     keep_alive(connection, lease).await
 }
 
-/// Returns the seconds that the lease now has. A keep-alive has no effect that other clients see.
-/// One in doubt therefore counts as a lease that was not kept.
+/// Returns the seconds that the lease now has. A keep-alive has no effect that other clients see, so one with an
+/// unknown outcome counts as a lease that was not kept.
 async fn keep_alive(connection: &Connection, lease: i64) -> Result<i64, Failure> {
     let request = once(async move { LeaseKeepAliveRequest { id: lease } });
     let mut leases = LeaseClient::new(connection.session.channel.clone());

@@ -114,7 +114,7 @@ impl Nodes for Etcd {
         Box::pin(async move { tokio::time::timeout(patience, self.ask(address)).await.ok()? })
     }
 
-    /// A login takes etcd much longer than a status.
+    /// The timeout of a status request, which may include a login. A login takes etcd much longer than a status.
     fn status_patience(&self) -> Duration {
         if self.access.user().is_some() { LOGIN_PATIENCE } else { STATUS_PATIENCE }
     }

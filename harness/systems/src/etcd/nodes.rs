@@ -16,7 +16,7 @@ pub(crate) async fn status(access: &Access, address: SocketAddr) -> Option<(Node
     status_over(&Session::open(access, address).await.ok()?).await
 }
 
-/// The same over an open session.
+/// Like `status`, over an open session.
 pub(super) async fn status_over(session: &Session) -> Option<(NodeStatus, String)> {
     let mut client = wire::maintenance_client::MaintenanceClient::new(session.channel.clone());
     let request = session.request(wire::StatusRequest {});

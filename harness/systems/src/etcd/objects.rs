@@ -1,5 +1,5 @@
-//! Objects that are read at one revision, and then changed on the condition that nobody else has
-//! changed them since.
+//! Objects that are read at one revision, and then changed on the condition that no other client has changed them
+//! since.
 
 use bytes::Bytes;
 use record::refusal;

@@ -11,7 +11,7 @@ use workloads::workload::Interface;
 
 use super::client::EtcdClient;
 use crate::access::Access;
-use crate::replies::{Case, Frame, Operation, Played};
+use crate::replies::{Case, Frame, MockServer, Operation};
 use crate::{ReadMode, Settings};
 
 const WRITE: Operation = Operation { interface: Interface::Register, f: "write", value: "3" };
@@ -68,9 +68,9 @@ fn status(code: Code, message: &'static str, recorded: EventKind, because: &'sta
     Case { operation: WRITE, reply: message, bytes: headers(&fields), recorded, because }
 }
 
-pub(crate) fn played() -> Played {
+pub(crate) fn played() -> MockServer {
     use EventKind::{Fail, Info};
-    Played {
+    MockServer {
         system: "etcd",
         client: |address, interface| {
             Box::new(EtcdClient::new(

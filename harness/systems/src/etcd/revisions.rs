@@ -71,7 +71,7 @@ async fn read_put(
     Ok(revision(connection.kv.txn(request).await?.into_inner().header))
 }
 
-/// The member answers for an old revision alone, so members are compared during partitions too.
+/// Scans a range. A member answers for an old revision on its own, so members are compared during partitions too.
 async fn scan(connection: &mut Connection, asked: &Value) -> Result<Value, Failure> {
     let number = |name| asked.get(name).and_then(Value::as_i64).unwrap_or(0);
     let (key, range_end) = range(connection, asked);

@@ -21,13 +21,13 @@ use super::wire::{
 use crate::outcome::{Failure, map};
 use crate::watching::{self, NOT_OPEN, POLL_TIME, WATCH_TIME};
 
-/// Time between two questions about the progress.
+/// The interval between two progress requests.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A stream of watches. Only the first is recorded; the others compete with it for the stream.
 pub(super) type Watch = Streaming<WatchResponse>;
 
-/// A watch stays in `kept` only if all responses that were taken reach the history.
+/// Applies one operation. A watch stays in `kept` only if all responses that were taken reach the history.
 pub(super) async fn apply(
     connection: &mut Connection,
     kept: &mut Option<Watch>,

@@ -24,7 +24,7 @@ const METHOD: &str = "mysql_native_password";
 const CHARACTER_SET: u8 = 45;
 /// Largest packet. Larger ones would be split, which no statement here needs.
 const PACKET_BYTES_MAX: usize = 0x00ff_ffff;
-/// Most rows of one result.
+/// Maximum number of rows in one result.
 const ROWS_MAX: usize = 10_000_000;
 /// The command that executes a statement.
 const QUERY: u8 = 3;

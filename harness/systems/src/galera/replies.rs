@@ -9,7 +9,7 @@ use workloads::workload::Interface;
 
 use super::client::GaleraClient;
 use crate::access::Access;
-use crate::replies::{Case, Frame, Operation, Played};
+use crate::replies::{Case, Frame, MockServer, Operation};
 
 /// A single statement, which commits by itself.
 const WRITE: Operation = Operation { interface: Interface::Register, f: "write", value: "3" };
@@ -67,7 +67,7 @@ fn error(
     Case { operation, reply, bytes, recorded, because }
 }
 
-pub(crate) fn played() -> Played {
+pub(crate) fn played() -> MockServer {
     use EventKind::{Fail, Info, Ok as Done};
     let deadlock = "1213 Deadlock found when trying to get lock; try restarting transaction";
     let committing = "1180 Got error 6 \"No such device or address\" during COMMIT";
@@ -79,7 +79,7 @@ pub(crate) fn played() -> Played {
         recorded: Done,
         because,
     };
-    Played {
+    MockServer {
         system: "MariaDB Galera",
         client: |address, interface| {
             Box::new(GaleraClient::new(Access::default(), address, interface))

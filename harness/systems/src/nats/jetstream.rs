@@ -21,7 +21,7 @@ pub(super) const STREAM: &str = "breakwater";
 /// Subjects whose messages it stores; the second word is a key. In a cluster that runs already they
 /// begin with the name of the stream.
 const SUBJECTS: [&str; 3] = ["set.*", "log.*", "probe.*"];
-/// Most replicas of a stream.
+/// Maximum number of replicas of a stream.
 pub(super) const REPLICAS_MAX: usize = 5;
 
 /// Time limit for creating the stream when a client connects.

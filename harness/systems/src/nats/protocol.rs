@@ -22,7 +22,7 @@ use crate::access::{Access, Stream};
 const LINE_BYTES_MAX: u64 = 64 << 10;
 /// Longest message.
 const MESSAGE_BYTES_MAX: usize = 16 << 20;
-/// Most requests that are sent before the first reply is awaited.
+/// Maximum number of requests that are sent before the first reply is awaited.
 const PIPELINED_MAX: usize = 256;
 
 /// Status of a reply to a subject without subscribers.

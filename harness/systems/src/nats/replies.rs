@@ -8,7 +8,7 @@ use super::client::NatsClient;
 use super::jetstream::Stream;
 use crate::ReadMode;
 use crate::access::Access;
-use crate::replies::{Case, Frame, Operation, Played};
+use crate::replies::{Case, Frame, MockServer, Operation};
 
 const ADD: Operation = Operation { interface: Interface::Set, f: "add", value: "3" };
 const INFO: &str = "INFO {\"server_id\":\"S\",\"client_id\":7,\"version\":\"2.10.27\"}\r\n";
@@ -28,9 +28,9 @@ fn case(reply: &'static str, recorded: EventKind, because: &'static str) -> Case
     Case { operation: ADD, reply, bytes: reply.as_bytes().to_vec(), recorded, because }
 }
 
-pub(crate) fn played() -> Played {
+pub(crate) fn played() -> MockServer {
     use EventKind::{Fail, Info, Ok as Done};
-    Played {
+    MockServer {
         system: "NATS JetStream",
         client: |address, interface| {
             Box::new({

@@ -23,7 +23,7 @@ const DRAIN_CHANCE: f64 = 0.1;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
-    /// The result of `first_` is still to be asked for.
+    /// The result of `first_` has not been requested yet.
     FirstDue,
     AwaitsFirst,
     Load,
@@ -43,9 +43,9 @@ struct Choice {
     weight: u32,
 }
 
-pub(crate) struct Composer {
+pub(crate) struct TestCommandScheduler {
     choices: Vec<Choice>,
-    /// The workers take turns on them.
+    /// The nodes with test commands, to which workers are assigned round-robin.
     nodes: Vec<NodeId>,
     rng: ChaCha8Rng,
     at_once: usize,
@@ -94,8 +94,12 @@ pub(super) fn sequences(commands: &[TestCommand]) -> Vec<Vec<PlacedCommand>> {
     (0..stages.iter().map(Vec::len).max().unwrap_or(0)).map(sequence).collect()
 }
 
-impl Composer {
-    pub(super) fn new(commands: &[TestCommand], nodes: Vec<NodeId>, seed: u64) -> Composer {
+impl TestCommandScheduler {
+    pub(super) fn new(
+        commands: &[TestCommand],
+        nodes: Vec<NodeId>,
+        seed: u64,
+    ) -> TestCommandScheduler {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let has = |kind| commands.iter().any(|command| command.kind == kind);
         let is_singleton = has(Kind::Singleton)
@@ -107,7 +111,7 @@ impl Composer {
             command: command.clone(),
             weight: *WEIGHTS.choose(&mut rng).unwrap_or(&1),
         };
-        Composer {
+        TestCommandScheduler {
             choices: commands.iter().filter(fits).map(weighted).collect(),
             nodes,
             at_once: *AT_ONCE.choose(&mut rng).unwrap_or(&1),
@@ -178,7 +182,7 @@ impl Composer {
     }
 }
 
-impl Generator for Composer {
+impl Generator for TestCommandScheduler {
     fn is_ready(&self, worker: usize) -> bool {
         match self.phase {
             Phase::FirstDue => true,
@@ -252,8 +256,11 @@ mod tests {
     ) -> (BTreeSet<Vec<&'static str>>, Option<&'static str>) {
         let command =
             |&kind: &Kind| TestCommand { kind, name: kind.prefix().to_owned(), node: NodeId(1) };
-        let mut composer =
-            Composer::new(&Vec::from_iter(kinds.iter().map(command)), vec![NodeId(1)], seed);
+        let mut composer = TestCommandScheduler::new(
+            &Vec::from_iter(kinds.iter().map(command)),
+            vec![NodeId(1)],
+            seed,
+        );
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let mut open: BTreeMap<usize, &'static str> = BTreeMap::new();
         let mut together = BTreeSet::new();

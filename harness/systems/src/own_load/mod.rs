@@ -29,7 +29,7 @@ pub const ASSERT: &str = record::commands::ASSERT;
 pub const FIRST: &str = "first";
 /// Time limit of a command before the load or after it, unless the adapter file has a limit.
 pub const COMMAND_TIMEOUT: Duration = Duration::from_secs(240);
-/// The same for the report that the set-up is complete.
+/// Time limit for the report that the set-up is complete, unless the adapter file has a limit.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(600);
 /// Commands in a second, unless the adapter file has a rate.
 pub(crate) const RATE: f64 = 4.0;
@@ -90,7 +90,7 @@ impl Adapter {
         commands.iter().map(|command| command.name.as_str())
     }
 
-    /// Most test commands that begin in a second.
+    /// Maximum number of test commands that begin per second.
     pub fn command_rate(&self) -> f64 {
         self.tests.rate.unwrap_or(RATE)
     }

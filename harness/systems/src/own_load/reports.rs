@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-/// Most bytes of one file that one look reads.
+/// Maximum number of bytes that one poll reads from a file.
 const BYTES_MAX: u64 = 4 << 20;
 
 /// What the programs of a run have reported.

@@ -30,9 +30,9 @@ use crate::adapted::live::{self, NoStatus};
 use crate::service::Traffic;
 use crate::{Adapter, BoxFuture, Client, Completion, NodeStatus, Nodes, System, SystemOptions};
 
-/// Pause between two looks at the files of the SDKs.
+/// The interval at which the files of the SDKs are polled.
 const POLL: Duration = Duration::from_millis(250);
-/// Most channels that are kept for processes that commands have left behind. Each has a thread.
+/// Maximum number of channels that are kept for processes that commands have left behind. Each has a thread.
 const KEPT_CHANNELS_MAX: usize = 16;
 /// Time after the load in which an assertion must be evaluated, or a program with assertions must work.
 const GRACE: Duration = Duration::from_secs(10);
@@ -46,7 +46,7 @@ struct Shared {
     workload: &'static str,
     seed: u64,
     nodes: Vec<NodeId>,
-    /// The time for which it waits for the report of the set-up; none if there is no report.
+    /// The timeout for the report that the set-up is complete. `None` if there is no such report.
     setup_timeout: Option<Duration>,
     command_timeout: Duration,
     /// The folder of the run.
@@ -57,9 +57,10 @@ struct Shared {
     first: Mutex<Option<Completion>>,
     has_load_ended: watch::Sender<bool>,
     is_abandoned: watch::Sender<bool>,
-    /// So that no later command is blamed for the assertions of a process that was left behind.
+    /// Channels that are not reused, so that no later command is blamed for the assertions of a process that was left
+    /// behind.
     kept_channels: Mutex<Vec<CommandChannel>>,
-    /// A command that appeared only after its container had started. A run without it would prove too little.
+    /// A command that appeared only after its container had started. A run without it would be inconclusive.
     late_command: OnceLock<String>,
     /// Number of commands so far.
     started: AtomicU64,

@@ -10,17 +10,17 @@ use platform::NodeId;
 use workloads::generator::GeneratorOptions;
 use workloads::workload::Workload;
 
-use super::composer::Composer;
+use super::composer::TestCommandScheduler;
 use crate::Adapter;
 use crate::adapter_file::leak;
 use crate::adapter_file::mistake::Mistake;
-use crate::adapter_file::services::Declared;
+use crate::adapter_file::services::ServiceSection;
 
 /// The folder of the templates in a container.
 pub(crate) const FOLDER: &str = "/opt/antithesis/test/v1";
 /// The beginning of the files there that are no commands.
 const HELPER: &str = "helper_";
-/// Most symbolic links in a row that the kernel follows.
+/// Maximum number of symbolic links in a row that the kernel follows.
 const LINKS_MAX: usize = 40;
 /// The workload of a system without templates.
 const SERVICES: &str = "services";
@@ -127,7 +127,7 @@ impl Files<'_> {
         mounted.or_else(|| self.image?.find(path))
     }
 
-    /// The same for a file that may be a link to another path of the container.
+    /// Like `find`, for a file that may be a symbolic link to another path of the container.
     fn follow(&self, mut path: PathBuf) -> Option<PathBuf> {
         for _ in 0..LINKS_MAX {
             let place = self.find(&path)?;
@@ -222,10 +222,18 @@ impl OwnLoad {
         template.map_or(&[], |template| &template.commands)
     }
 
-    /// The generator for workers that take turns on the nodes with commands.
-    pub(crate) fn generator(&self, workload: &str, options: &GeneratorOptions) -> Composer {
+    /// The generator for workers that are assigned round-robin to the nodes with commands.
+    pub(crate) fn generator(
+        &self,
+        workload: &str,
+        options: &GeneratorOptions,
+    ) -> TestCommandScheduler {
         let nodes: BTreeSet<NodeId> = self.all_commands().map(|command| command.node).collect();
-        Composer::new(self.commands(workload), nodes.into_iter().collect(), options.seed)
+        TestCommandScheduler::new(
+            self.commands(workload),
+            nodes.into_iter().collect(),
+            options.seed,
+        )
     }
 }
 
@@ -237,7 +245,7 @@ fn workload(name: &str, about: &'static str) -> &'static Workload {
 fn commands(
     files: &Files<'_>,
     template: &str,
-    service: &Declared,
+    service: &ServiceSection,
     remarks: &mut BTreeSet<String>,
 ) -> Result<Vec<TestCommand>, String> {
     let folder = Path::new(FOLDER).join(template);

@@ -56,8 +56,8 @@ pub(crate) struct PostgresClient {
 
 struct Open {
     session: Session,
-    /// None if the server was not asked yet. A primary stays one until it ends, and its connections
-    /// with it.
+    /// Whether the server is a primary; `None` if it was not asked yet. A primary stays one until it exits, which also
+    /// ends its connections.
     is_primary: Option<bool>,
 }
 

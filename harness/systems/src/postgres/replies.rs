@@ -11,7 +11,7 @@ use workloads::workload::Interface;
 use super::client::{ClientOptions, PostgresClient};
 use crate::ReadMode;
 use crate::access::Access;
-use crate::replies::{Case, Frame, Operation, Played};
+use crate::replies::{Case, Frame, MockServer, Operation};
 
 const WRITE: Operation = Operation { interface: Interface::Register, f: "write", value: "3" };
 
@@ -80,9 +80,9 @@ fn error(
     Case { operation: WRITE, reply, bytes, recorded, because }
 }
 
-pub(crate) fn played() -> Played {
+pub(crate) fn played() -> MockServer {
     use EventKind::{Fail, Info, Ok as Done};
-    Played {
+    MockServer {
         system: "PostgreSQL and Patroni",
         client: |address, interface| {
             let (isolation, read_mode) = (IsolationLevel::Serializable, ReadMode::Linearizable);

@@ -28,7 +28,7 @@ const READ_STATE: &str = "\
            current_setting('primary_conninfo')
       FROM pg_is_in_recovery() AS in_recovery";
 
-/// The same for any user of a cluster that runs already. It may not see replication.
+/// Like `READ_STATE`, for any user of a cluster that runs already. Such a user may not see replication.
 const READ_STATE_AS_ANYBODY: &str = "\
     SELECT in_recovery,
            CASE WHEN in_recovery THEN 0
@@ -38,11 +38,11 @@ const READ_STATE_AS_ANYBODY: &str = "\
            in_recovery, 0::bigint, 0::bigint, ''
       FROM pg_is_in_recovery() AS in_recovery";
 
-/// The same for a compatible server, which may have roles but not the log of PostgreSQL.
+/// The state query for a compatible server, which may have roles but not the log of PostgreSQL.
 const READ_ROLE: &str = "\
     SELECT pg_is_in_recovery(), 0::bigint, 0::bigint, true, 0::bigint, 0::bigint, ''::text";
 
-/// The same for a compatible server without roles: it counts as a primary as long as it answers.
+/// The state query for a compatible server without roles, which counts as a primary as long as it answers.
 const READ_NOTHING: &str =
     "SELECT false, 0::bigint, 0::bigint, false, 0::bigint, 0::bigint, ''::text";
 

@@ -10,7 +10,7 @@ use workloads::workload::Interface;
 use super::client::{QueueKind, Queues, RabbitClient};
 use super::wire::{self, MethodId, Reader, Writer};
 use crate::access::Access;
-use crate::replies::{Case, Frame, Operation, Played};
+use crate::replies::{Case, Frame, MockServer, Operation};
 
 const ENQUEUE: Operation = Operation { interface: Interface::Queue, f: "enqueue", value: "3" };
 const DEQUEUE: Operation = Operation { f: "dequeue", value: "null", ..ENQUEUE };
@@ -62,7 +62,7 @@ async fn serve(mut stream: TcpStream) -> io::Result<TcpStream> {
     }
 }
 
-pub(crate) fn played() -> Played {
+pub(crate) fn played() -> MockServer {
     use EventKind::{Fail, Info, Ok as Done};
     let returned = Writer::method(wire::BASIC_RETURN).short(312).short_text("NO_ROUTE");
     let case = |operation, reply, bytes, recorded, because| Case {
@@ -72,7 +72,7 @@ pub(crate) fn played() -> Played {
         recorded,
         because,
     };
-    Played {
+    MockServer {
         system: "RabbitMQ",
         client: |address, _| {
             let (access, kind) = (Access::default(), QueueKind::Quorum);

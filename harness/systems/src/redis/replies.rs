@@ -7,7 +7,7 @@ use workloads::workload::Interface;
 use super::client::{Kind, RedisClient};
 use crate::ReadMode;
 use crate::access::Access;
-use crate::replies::{Case, Frame, Operation, Played};
+use crate::replies::{Case, Frame, MockServer, Operation};
 
 const WRITE: Operation = Operation { interface: Interface::Register, f: "write", value: "3" };
 
@@ -16,8 +16,8 @@ fn error(reply: &'static str, because: &'static str) -> Case {
     Case { operation: WRITE, reply, bytes, recorded: EventKind::Fail, because }
 }
 
-pub(crate) fn played() -> Played {
-    Played {
+pub(crate) fn played() -> MockServer {
+    MockServer {
         system: "Redis",
         client: |address, interface| {
             let mode = ReadMode::Linearizable;

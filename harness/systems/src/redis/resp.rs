@@ -12,7 +12,7 @@ use crate::access::{Access, Stream};
 const LINE_BYTES_MAX: u64 = 64 << 10;
 /// Longest string.
 const STRING_BYTES_MAX: usize = 64 << 20;
-/// Most elements of one array.
+/// Maximum number of elements in one array.
 const ELEMENTS_MAX: usize = 10_000_000;
 /// Deepest nesting of arrays.
 const DEPTH_MAX: usize = 8;

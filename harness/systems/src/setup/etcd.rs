@@ -1,4 +1,4 @@
-//! The setup parameters of etcd: options that change none of its promises.
+//! The setup parameters of etcd: options that change none of its guarantees.
 
 parameters! {
     pub,

@@ -35,14 +35,14 @@ pub fn refusal_time(setup: &Setup) -> Duration {
     if is_small { SESSION_EXPIRY } else { Duration::ZERO }
 }
 
-/// Whether a store with this setup has too few sessions or connections for spare clients.
+/// Whether a store with this setup has too few sessions or connections for extra clients.
 pub fn lacks_room_for_spares(setup: &Setup) -> bool {
     let is_small =
         |limit: &&super::Parameter| setup.least(limit).is_some_and(|it| it < limit.plain[0]);
     [&SESSIONS, &CONNECTIONS].iter().any(is_small)
 }
 
-/// Whether idle clients take all connections that a node allows, so that no operator reaches it.
+/// Whether idle clients take all connections that a node allows, so that no admin command reaches it.
 pub fn locks_out_operators(setup: &Setup) -> bool {
     setup.get(&IDLE) >= setup.get(&CONNECTIONS)
 }
@@ -57,8 +57,8 @@ pub fn draw(seed: u64, spec: &SetupSpec, interface: Interface) -> Setup {
     adjust(Setup::from_seed(PARAMETERS, spec, seed), interface)
 }
 
-/// Lifts limits of sessions and connections that so many clients would use up by themselves. Some of
-/// them could then never be served.
+/// Lifts limits of sessions and connections that this number of `clients` would use up by themselves. Some of them
+/// could then never be served.
 pub fn make_room(setup: &mut Setup, clients: usize) {
     for limit in [&SESSIONS, &CONNECTIONS] {
         if setup.least(limit).is_some_and(|least| least < 2 * clients as u64) {

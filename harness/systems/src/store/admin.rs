@@ -1,4 +1,4 @@
-//! The operator commands of the Breakwater store, sent to the leader of the group.
+//! The admin commands of the Breakwater store, sent to the leader of the group.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -26,7 +26,7 @@ use crate::setup::{Setup, processes as parameter};
 const PATIENCE: Duration = Duration::from_secs(2);
 /// Time before groups are added, so that the workload has begun.
 const BEFORE_GROUPS: Duration = Duration::from_secs(3);
-/// Pause between two looks at the groups, after each of which one may be added.
+/// The interval for polling the groups. After each poll one group may be added.
 const BETWEEN_GROUPS: Duration = Duration::from_secs(1);
 /// Time limit for adding a group.
 const GROUP_PATIENCE: Duration = Duration::from_secs(60);

@@ -33,7 +33,7 @@ pub(super) enum Reads {
 
 pub(super) struct ZooKeeperClient {
     session: Option<Session>,
-    /// The newest state that was seen, which the next session must include.
+    /// The highest transaction id (zxid) seen so far. The next session must not start from an older state.
     seen: i64,
     access: Access,
     address: SocketAddr,
@@ -129,13 +129,12 @@ impl Client for ZooKeeperClient {
     }
 }
 
-/// The path below which the run keeps its data; empty in a cluster of the harness.
+/// The path prefix of the run's data; empty if the harness started the cluster.
 pub(super) fn root(access: &Access) -> String {
     access.space().map_or(String::new(), |space| format!("/{space}"))
 }
 
-/// Writes a path, and creates it if it does not exist. Paths are never removed, so one that exists
-/// on creation stays.
+/// Writes a path, creating it if needed. Paths are never removed, so a `set` after `NodeExists` finds the path.
 async fn write(session: &mut Session, path: &str, text: &str) -> Result<(), Refusal> {
     let result = session.set(path, text.as_bytes(), ANY_VERSION).await;
     let Err(Refusal::NoNode) = result else { return result };

@@ -112,8 +112,8 @@ async fn remove(session: &mut Session, path: &str) -> Result<(), Refusal> {
     session.remove(path).await
 }
 
-/// Parses the answer to `srvr`; none without a leader. A single node leads. The upper half of the last transaction id is
-/// the epoch of its leader.
+/// Parses the reply to `srvr`; `None` if there is no leader. A standalone node counts as leader. The upper half of the
+/// last transaction id (zxid) is the leader's epoch.
 fn status(answer: &str) -> Option<NodeStatus> {
     let field = |name: &str| answer.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
     let leads = matches!(field("Mode:")?, "leader" | "standalone");

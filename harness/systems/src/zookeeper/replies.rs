@@ -8,7 +8,7 @@ use super::client::{Reads, ZooKeeperClient};
 use super::jute::Writer;
 use super::session::read_frame;
 use crate::access::Access;
-use crate::replies::{Case, Frame, Operation, Played};
+use crate::replies::{Case, Frame, MockServer, Operation};
 
 const WRITE: Operation = Operation { interface: Interface::Register, f: "write", value: "3" };
 
@@ -18,9 +18,9 @@ fn case(reply: &'static str, error: i32, recorded: EventKind, because: &'static 
     Case { operation: WRITE, reply, bytes, recorded, because }
 }
 
-pub(crate) fn played() -> Played {
+pub(crate) fn played() -> MockServer {
     use EventKind::{Fail, Info, Ok as Done};
-    Played {
+    MockServer {
         system: "ZooKeeper",
         client: |address, interface| {
             Box::new(ZooKeeperClient::new(

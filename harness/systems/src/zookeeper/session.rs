@@ -27,16 +27,16 @@ const SET_DATA: i32 = 5;
 const GET_CHILDREN: i32 = 8;
 const SYNC: i32 = 9;
 const LOGIN: i32 = 100;
-/// The fixed number of a login.
+/// The reserved request number (xid) of an authentication request.
 const LOGIN_NUMBER: i32 = -4;
 
-/// Error codes (`KeeperException.Code`). This code and lower ones refuse a request, which was then
-/// not executed. Higher ones report a problem of the node.
+/// Error codes (`KeeperException.Code`). This code and lower ones mean that the request was rejected and not executed.
+/// Higher ones report a problem of the node.
 const FIRST_REFUSAL: i32 = -100;
 const NO_NODE: i32 = -101;
 const BAD_VERSION: i32 = -103;
 const NODE_EXISTS: i32 = -110;
-/// The only one of the lower codes that refuses nothing.
+/// The only code below `FIRST_REFUSAL` that does not mean a definite rejection.
 const REQUEST_TIMEOUT: i32 = -122;
 
 /// A refused request, with the cases that clients handle.
@@ -69,13 +69,13 @@ impl From<Refusal> for Failure {
     }
 }
 
-/// A session, for one request at a time. It must not be used again after an error in doubt.
+/// A session that sends one request at a time. It must not be reused after an indeterminate error.
 #[derive(Debug)]
 pub(super) struct Session {
     stream: Stream,
     last_request: i32,
     used: Instant,
-    /// The newest state that was seen.
+    /// The highest transaction id (zxid) seen so far.
     seen: i64,
 }
 

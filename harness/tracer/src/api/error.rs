@@ -1,12 +1,12 @@
-//! The reasons why a world has no outcome.
+//! The errors that can abort a simulation.
 
 use std::io;
 use std::time::Duration;
 
-/// A world that could not be made, or could not go on.
+/// A simulation could not be started, or could not continue.
 #[derive(Debug, thiserror::Error)]
 pub enum WorldError {
-    /// The machine does not allow the enclosure.
+    /// The host does not allow the namespaces that isolate the simulation.
     #[error(
         "cannot {what}: {source}\nhint: simulation needs namespaces; the command `doctor` says how to enable them"
     )]
@@ -36,10 +36,10 @@ pub enum WorldError {
     /// Every thread waits for another.
     #[error("deadlock: every simulated thread is waiting, and nothing is left that could wake one")]
     Deadlock,
-    /// The first program did not end.
+    /// The first program did not exit within the limit on virtual time.
     #[error("the simulation did not end within {0:?} of virtual time")]
     TimeLimit(Duration),
-    /// The machine does not allow the enclosure.
+    /// The host does not allow the namespaces that isolate the simulation.
     #[error("{0}")]
     Forbidden(String),
     /// A thread runs, but does nothing that the tracer could see.

@@ -21,7 +21,7 @@ pub enum Kind {
     Call,
     /// A file, folder or link is created.
     Create,
-    /// A file gets another name, which is that of the event.
+    /// A file is renamed. The event has the new name.
     Rename,
     /// A file or folder is removed.
     Unlink,
@@ -70,11 +70,11 @@ impl Kind {
     }
 }
 
-/// The things that a world records besides file operations, log lines and roles.
+/// Options for what a simulation records besides file operations, log lines and roles.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Observe {
-    /// Functions are watched from so many nanoseconds after the beginning of the run on; by default
-    /// from the start of the world.
+    /// When to start watching function calls, in nanoseconds after the beginning of the run; by default at the start of
+    /// the simulation.
     pub functions_from: Option<u64>,
     /// The [`id`](crate::functions::id)s of functions that are not watched.
     pub skipped: BTreeSet<u64>,
@@ -82,8 +82,8 @@ pub struct Observe {
     pub has_details: bool,
 }
 
-/// The records of a world. Times are nanoseconds since the beginning of the run, and negative while
-/// the cluster starts.
+/// The events recorded in a simulation. Times are nanoseconds since the beginning of the run, and negative while the
+/// cluster starts.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Observed {
     /// The programs and libraries whose functions were watched.
@@ -106,10 +106,10 @@ pub struct Call {
     pub time: i64,
     /// The node.
     pub node: u16,
-    /// Its [`id`](crate::functions::id).
+    /// The function's [`id`](crate::functions::id).
     pub function: u64,
-    /// Number of the node's changes to files before it. A crash leaves the same files at all calls
-    /// with the same number.
+    /// Number of file changes that the node made before this call. A crash leaves the same files at all calls with the
+    /// same number.
     pub changes: u64,
 }
 
@@ -127,12 +127,12 @@ pub struct Event {
     /// The functions that led to it, the innermost first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stack: Vec<String>,
-    /// Whether a fault began there.
+    /// Whether this event triggered a fault.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_struck: bool,
 }
 
-/// A TCP segment or a datagram. Node 0 has the clients.
+/// A TCP segment or a datagram. The clients run on node 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message {
     /// The time at which it was sent.

@@ -1,4 +1,4 @@
-//! The files of the machine that have the same path in every world, wherever the machine has them.
+//! Host files that appear at the same path in every simulation, wherever they are on the host.
 
 use std::path::{Path, PathBuf};
 
@@ -6,15 +6,15 @@ use serde::{Deserialize, Serialize};
 
 use super::places::is_of_host;
 
-/// The folder of the project in a world. The three folders above it have links to the neighbours of
-/// the project on the machine, so that a relative path which leaves the project still finds its file.
+/// The project folder inside a simulation. The three folders above it link to the project's neighbours on the host, so
+/// that a relative path which leaves the project still resolves.
 pub(crate) const PROJECT: &str = "/mnt/home/user/src/project";
-/// Number of those folders.
+/// Number of folders above `PROJECT` that have links to the project's neighbours.
 const LINKED_LEVELS: usize = 3;
-/// The first program in a world.
+/// The path of the first program inside a simulation.
 pub(crate) const PROGRAM: &str = "/mnt/bin/harness";
 
-/// The paths on the machine. A world shows these files there too.
+/// The host paths of the project and the first program. A simulation shows the files at these paths too.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FixedPlaces {
     /// The folder with the user's files, without symbolic links.
@@ -24,7 +24,7 @@ pub struct FixedPlaces {
 }
 
 impl FixedPlaces {
-    /// The path in a world for an absolute path of the machine.
+    /// Translates an absolute host path to its path inside a simulation.
     pub fn inside(&self, path: &Path) -> PathBuf {
         if self.program.as_deref() == Some(path) {
             return PROGRAM.into();
@@ -33,7 +33,7 @@ impl FixedPlaces {
         below.map_or_else(|| path.to_owned(), |below| joined(PROJECT.as_ref(), below))
     }
 
-    /// The path on the machine for a path in a world.
+    /// Translates a path inside a simulation to its host path.
     pub fn outside(&self, path: &Path) -> PathBuf {
         let program = self.program.clone().filter(|_| path == Path::new(PROGRAM));
         let mut folders =
@@ -54,7 +54,7 @@ pub(crate) fn joined(folder: &Path, below: &Path) -> PathBuf {
     folder.components().chain(below.components()).collect()
 }
 
-/// Whether a path in a world leads to a file of the machine.
+/// Whether a path inside a simulation leads to a host file.
 pub(crate) fn is_input(path: &Path) -> bool {
     let is_neighbour = || {
         project_folders().last().is_some_and(|top| path.starts_with(top))
@@ -67,8 +67,8 @@ pub(crate) fn is_of_project(path: &Path) -> bool {
     path.starts_with(PROJECT)
 }
 
-/// Whether Python keeps a compiled form of the project's own sources there. A world hides those,
-/// because one checkout has them and another does not. Installed packages keep theirs.
+/// Whether the path holds Python bytecode of the project's own sources. A simulation hides it, because one checkout has
+/// it and another does not. Installed packages keep theirs.
 pub(crate) fn is_own_bytecode(path: &Path) -> bool {
     let is_installation = |name: &str| name == "site-packages" || name.starts_with("python3.");
     let mut names = path.iter().filter_map(|name| name.to_str());

@@ -11,17 +11,17 @@ use object::{
     Endianness, Object, ObjectSection, ObjectSegment, ObjectSymbol, ReadCache, SymbolKind,
 };
 
-/// The sections with Go's table: in programs with fixed addresses, and in the others.
+/// The ELF sections with Go's function table: in programs with fixed addresses, and in position-independent ones.
 pub(crate) const GO_SECTIONS: [&str; 2] = [".gopclntab", ".data.rel.ro.gopclntab"];
-/// The first number of that table in Go 1.18, and since 1.20.
+/// The magic numbers of Go's function table: in Go 1.18, and since 1.20.
 const GO_MAGIC: [u32; 2] = [0xffff_fff0, 0xffff_fff1];
-/// The places of the address of Go's code; see [`go_start`].
+/// Offsets of the field that holds the start address of Go's code; see [`go_start`].
 const GO_START_IN_TABLE: u64 = 3 * 8;
 const GO_START_IN_MODULE: u64 = 22 * 8;
 
-/// Names the result of [`own`] in the cache. Must change with its rules.
+/// The cache key for results of [`own`]. Change it whenever the rules of that function change.
 pub(crate) const OWN_VERSION: &str = "own functions, version 2";
-/// The beginnings of the names of the operating system's libraries.
+/// Name prefixes of the operating system's libraries.
 const SYSTEM_LIBRARIES: [&str; 12] = [
     "ld-",
     "libc.",
@@ -36,13 +36,13 @@ const SYSTEM_LIBRARIES: [&str; 12] = [
     "librt",
     "libstdc++",
 ];
-/// Programs whose functions say nothing about the code that they run. A version may follow.
+/// Interpreters, whose own functions say nothing about the code that they run. A version may follow the name.
 const INTERPRETERS: [&str; 12] = [
     "bash", "beam.smp", "dash", "dotnet", "java", "lua", "node", "perl", "php", "pypy", "python",
     "ruby",
 ];
 const INTERPRETER_LIBRARIES: [&str; 5] = ["libjvm", "libnode", "libperl", "libpython", "libruby"];
-/// The standard libraries of Rust and C++, and the first names of Go's packages.
+/// Top-level modules of the standard libraries of Rust and C++ (and of Go, in `GO_RUNTIME`).
 const RUNTIMES: &str = "alloc compiler_builtins core hashbrown std __gnu_cxx __rustc";
 const GO_RUNTIME: &str = "bufio bytes cmp compress container context crypto database embed encoding \
     errors expvar flag fmt go hash html internal io iter log maps math mime net os path reflect regexp \
@@ -53,9 +53,9 @@ const DERIVED: [&str; 5] = ["clone", "cmp", "default", "fmt", "hash"];
 /// A function.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Function {
-    /// The place of its first instruction in the file.
+    /// The file offset of the function's first instruction.
     pub offset: u64,
-    /// As in the source code, without parameters.
+    /// The name as in the source code, without parameters.
     pub name: String,
 }
 
@@ -71,7 +71,7 @@ pub(crate) fn is_named(name: &str, wanted: &str) -> bool {
     before.is_some_and(|before| before.is_empty() || before.ends_with(['.', ':', '/']))
 }
 
-/// A number for the name of a function, which is the same in every run and version of its program.
+/// A numeric id for a function name, which is the same in every run and version of the program.
 pub fn id(name: &str) -> u64 {
     // JSON readers keep 53 bits.
     crate::record::log::hash(0, name.as_bytes()) >> 11
@@ -143,7 +143,7 @@ pub fn own(path: &Path) -> io::Result<Vec<Function>> {
     Ok(own)
 }
 
-/// Reads the functions of a file, in the order of their places.
+/// Reads the functions of a file, sorted by offset.
 pub(crate) fn read(path: &Path) -> io::Result<BTreeSet<Function>> {
     let data = ReadCache::new(File::open(path)?);
     let file = ElfFile64::<Endianness, _>::parse(&data).map_err(io::Error::other)?;

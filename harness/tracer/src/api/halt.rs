@@ -11,22 +11,21 @@ use serde::{Deserialize, Serialize};
 /// Name of the file with the [`Halted`], in the folder of the run.
 pub const HALTED: &str = "halted.json";
 
-/// The place at which a world halts.
+/// The point at which a simulation halts for a debugger.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Halt {
     /// The node.
     pub node: u16,
     /// The earliest moment, on the wall clock of the first program, in nanoseconds since 1970.
     pub from: u64,
-    /// The function at whose first call after that moment it halts. Without one it halts at once,
-    /// with the main process of the node.
+    /// Halt at the first call of this function after `from`. If `None`, halt the node's main process at `from`.
     pub function: Option<String>,
 }
 
 /// The result of a [`Halt`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Halted {
-    /// A process is stopped, and not traced any more. The world ends with the next request to stop.
+    /// A process is stopped and detached. The simulation ends at the next request to stop.
     At {
         /// The moment, like [`Halt::from`].
         time: u64,
@@ -37,7 +36,7 @@ pub enum Halted {
         /// The whole name of the function.
         function: Option<String>,
     },
-    /// The node did not run at the moment, or the world has ended before.
+    /// The node was not running at the requested time, or the simulation ended before then.
     NotRunning,
     /// The world has ended without a call of these functions.
     NotCalled(Vec<String>),

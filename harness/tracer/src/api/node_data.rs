@@ -1,4 +1,4 @@
-//! The files of the nodes after the end of their world.
+//! The nodes' files after the simulation has ended.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -11,9 +11,9 @@ use nix::unistd::Pid;
 /// are valid, and copying their data would be wasted.
 #[derive(Debug)]
 pub struct NodeData {
-    /// None once it has ended.
+    /// The tracer process; `None` once it has exited.
     pub(crate) tracer: Option<Pid>,
-    /// A byte here asks the tracer to copy the files.
+    /// Writing a byte to this file asks the tracer to copy the nodes' files.
     pub(crate) request: File,
 }
 

@@ -17,13 +17,13 @@ use crate::triggers::Strike;
 pub struct WorldOptions {
     /// The folder of the run. Inside of the world it is [`RUN`](crate::RUN).
     pub folder: PathBuf,
-    /// The first program.
+    /// The first program, which starts the nodes and injects faults through requests to the tracer.
     pub program: PathBuf,
     /// Its arguments, with its name.
     pub arguments: Vec<OsString>,
     /// The environment of all programs.
     pub environment: Vec<(OsString, OsString)>,
-    /// Every choice of the world follows from it.
+    /// The seed of all random choices of the simulation.
     pub seed: u64,
     /// Virtual time after which the world ends without a result.
     pub limit: Duration,
@@ -35,12 +35,12 @@ pub struct WorldOptions {
     pub keeps_data: bool,
     /// Whether the output of the first program is shown on stderr.
     pub shows_output: bool,
-    /// Shows the real modification times of files: a leak on purpose, for tests.
+    /// Exposes the real modification times of files: deliberate nondeterminism, for tests.
     pub leaks_clock: bool,
 }
 
-/// Another future of a world. Up to a moment the world is the same as without the branch. Then its
-/// choices follow from another seed, and its first program gets SIGUSR1.
+/// An alternative continuation of a simulation. The run is unchanged up to `at`; then its choices follow from another
+/// seed, and its first program gets SIGUSR1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Branch {
     /// The moment on the wall clock of the first program, in nanoseconds since 1970.
@@ -52,41 +52,41 @@ pub struct Branch {
 /// Further options of a world, which have defaults.
 #[derive(Debug, Clone, Default)]
 pub struct Setup {
-    /// Another future.
+    /// Continues with another seed from a given time on.
     pub branch: Option<Branch>,
-    /// The place at which the world stops for a debugger.
+    /// The point at which the simulation halts for a debugger.
     pub halt: Option<Halt>,
     /// The number of processors that programs see, up to 64. By default it follows from the seed.
     pub processors: Option<u32>,
-    /// The faults that begin at events.
+    /// The faults that events trigger.
     pub strikes: Vec<Strike>,
-    /// Whether all of them wait for [`Request::ArmStrike`](crate::requests::Request::ArmStrike), and
-    /// not only those with `of same`.
+    /// Whether all `strikes` wait for [`Request::ArmStrike`](crate::requests::Request::ArmStrike), and not only those
+    /// with `of same`.
     pub holds_strikes: bool,
     /// Asks for records of events.
     pub observe: Option<Observe>,
-    /// Folders that never change. Each is read-only in [`IMAGES`](crate::IMAGES) under its last
-    /// name, wherever the machine has it.
+    /// Folders that never change. Each appears read-only in [`IMAGES`](crate::IMAGES) under its base name, wherever it
+    /// is on the host.
     pub images: Vec<PathBuf>,
-    /// The first argument of programs that only prepare the start of a node. They have no events.
+    /// The first argument that identifies a launcher, which only prepares a node's start. Launchers cause no events.
     pub launcher_argument: Option<String>,
     /// Whether a node that spins ends the world with [`Outcome::spin`](crate::Outcome::spin), in
     /// place of an error.
     pub reports_spins: bool,
-    /// Gives each node its own /tmp, /dev/shm and IPC namespace, and a pipe for its output. The tracer
-    /// calls it once, among the files of the world.
+    /// Gives each node its own /tmp, /dev/shm and IPC namespace, and a pipe for its output. The tracer calls the
+    /// function once, inside the simulation's file system.
     pub own_machines: Option<fn(&WorldOptions) -> PrepareTmp>,
-    /// Makes the world the same in another checkout, and for another user. It shows these files at
-    /// fixed paths, has a fixed umask, and its log leaves out addresses, owners and permissions.
+    /// Makes the simulation identical across checkouts and users: these files appear at fixed paths, the umask is
+    /// fixed, and the log omits addresses, owners and permissions.
     pub fixed_places: Option<FixedPlaces>,
     /// Whether the time between two reads of a clock varies, as on a real machine.
     pub has_clock_jitter: bool,
     /// The addresses and names of the nodes, if they are not the usual ones.
     pub hosts: Option<::record::hosts::Hosts>,
-    /// The groups within which faults at events count a majority. Without any, all nodes are one group
-    /// that has every effect.
+    /// The node groups within which a triggered fault counts a majority. If empty, all nodes form one group that may
+    /// get every effect.
     pub groups: Vec<NodeGroup>,
-    /// Absolute paths that programs need. A world shows an entry of the machine's /mnt only if it holds such a path.
+    /// Absolute paths that programs need. An entry of the host's /mnt is visible only if it contains such a path.
     pub needed: Vec<PathBuf>,
 }
 
@@ -97,8 +97,8 @@ pub struct NodeGroup {
     pub nodes: BTreeMap<u16, Vec<Effect>>,
 }
 
-/// Prepares the /tmp for one start of a node, given its command and its log; none lets the node share
-/// that of the world. It runs in the tracer, so the files that it looks at are no inputs of the world.
+/// Prepares /tmp for one start of a node, given its command and its log; `None` lets the node share the simulation's
+/// /tmp. It runs in the tracer, so the files that it reads are not recorded as inputs.
 pub type PrepareTmp = Box<dyn FnMut(&[OsString], &Path) -> io::Result<Option<OwnTmp>>>;
 
 /// The /tmp of a node.
@@ -106,6 +106,6 @@ pub type PrepareTmp = Box<dyn FnMut(&[OsString], &Path) -> io::Result<Option<Own
 pub struct OwnTmp {
     /// The folder that the node sees there.
     pub folder: PathBuf,
-    /// The entries of the world's /tmp that it sees too. Each needs a mount point in `folder`.
+    /// The entries of the shared /tmp that the node sees too. Each needs a mount point in `folder`.
     pub shown: Vec<OsString>,
 }

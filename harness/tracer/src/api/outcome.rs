@@ -7,23 +7,23 @@ use serde::{Deserialize, Serialize};
 use crate::events::Observed;
 use crate::{Fingerprint, HostFiles};
 
-/// The end of a world, and what it noticed.
+/// The result of a simulation, with everything that it recorded.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outcome {
-    /// The end.
+    /// The exit status, duration and log hash.
     pub ended: Ended,
     /// The number of processors that programs saw.
     pub processors: u32,
-    /// The calls that Linux would have performed.
+    /// System calls that the simulation refused although Linux would have performed them.
     pub refused: Vec<Refused>,
-    /// The files of the machine that programs used.
+    /// The host files that programs used.
     pub files: HostFiles,
-    /// The places of the machine at which a write failed, because they could get no overlay.
+    /// Host paths at which a write failed, because no overlay could be mounted there.
     pub read_only: Vec<String>,
     /// The records that [`Setup::observe`](crate::Setup::observe) asked for.
     pub observed: Option<Observed>,
-    /// The node that kept the world from going on, if
-    /// [`Setup::reports_spins`](crate::Setup::reports_spins) is set. The status is then 137.
+    /// The node whose spinning blocked the simulation, if [`Setup::reports_spins`](crate::Setup::reports_spins) is set.
+    /// The status is then 137.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spin: Option<Spin>,
     /// The resources that the nodes used since [`Request::Begin`](crate::requests::Request::Begin).
@@ -55,7 +55,7 @@ pub struct Refused {
     pub count: u64,
 }
 
-/// The end of a world.
+/// The exit status, duration and log hash of a finished simulation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ended {
     /// Exit code of the first program, or 128 + signal.

@@ -6,9 +6,9 @@ use std::sync::OnceLock;
 
 use ::record::hosts::Hosts;
 
-/// The folder that belongs to the world. A program that changes its root folder must keep it.
+/// The folder of the simulation's own files. A program that changes its root folder must keep it accessible.
 pub const ROOT: &str = "/mnt";
-/// The start of the name of a file in that folder that a thread opens instead of a file of /proc.
+/// Name prefix of the files in `ROOT` that a thread opens instead of a file of /proc.
 pub(crate) const STAND_IN: &str = "stand-in-";
 /// The folder of the run, inside of the world.
 pub const RUN: &str = "/mnt/run";
@@ -19,7 +19,7 @@ pub const TEMPORARY: &str = "/mnt/tmp";
 /// The folder with the images of [`Setup::images`](crate::Setup::images).
 pub const IMAGES: &str = "/mnt/images";
 
-/// The folders in which a world has its own files instead of those of the machine.
+/// The folders in which a simulation has its own files instead of the host's.
 pub(crate) const OF_THE_WORLD: [&str; 4] = [ROOT, "/dev", "/proc", "/sys"];
 /// The entries of [`ROOT`] that a world makes itself, without the numbers at their ends.
 const OWN_ENTRIES: [&str; 8] =
@@ -28,7 +28,7 @@ const OWN_ENTRIES: [&str; 8] =
 pub(crate) const NAME_FILES: [&str; 3] = ["/etc/hosts", "/etc/nsswitch.conf", "/etc/resolv.conf"];
 /// The folders in which all programs of the machine leave temporary files.
 pub(crate) const SHARED_TEMPORARY: [&str; 3] = ["/tmp", "/var/tmp", "/run/lock"];
-/// The beginning of the folders in which Java looks at the counters of other processes.
+/// Path prefix of the folders in which a JVM reads the performance counters of other processes.
 pub(crate) const JAVA_COUNTERS: &str = "/tmp/hsperfdata_";
 
 /// Name of the log of system calls in the folder of the run.
@@ -39,7 +39,7 @@ pub const OUTPUT: &str = "output.txt";
 /// The last byte of the first program's usual address, and the end of its IPv6 address.
 pub(crate) const FIRST_PROGRAM: u8 = 254;
 
-/// Each world has a tracer process of its own, which sets them before anything asks.
+/// The nodes' addresses and names. Each simulation has its own tracer process, which sets this before any use.
 static HOSTS: OnceLock<Hosts> = OnceLock::new();
 
 /// Gives the nodes of this tracer's world other addresses and names than the usual ones.
@@ -47,12 +47,12 @@ pub(crate) fn set_hosts(hosts: &Hosts) {
     HOSTS.get_or_init(|| hosts.clone());
 }
 
-/// The machines of this tracer's world, if they are not the usual ones.
+/// The addresses and names of this simulation's nodes, if they are not the default ones.
 pub(crate) fn own_hosts() -> Option<&'static Hosts> {
     HOSTS.get()
 }
 
-/// The machines of this tracer's world.
+/// The addresses and names of this simulation's nodes.
 pub(crate) fn hosts() -> &'static Hosts {
     static USUAL: OnceLock<Hosts> = OnceLock::new();
     own_hosts().unwrap_or_else(|| USUAL.get_or_init(|| Hosts::usual(u16::from(FIRST_PROGRAM) - 1)))
@@ -77,7 +77,7 @@ pub(crate) fn host_name(node: u16) -> String {
     hosts().get(node).map_or_else(|| format!("n{node}"), |host| host.name.clone())
 }
 
-/// Whether a file of the machine at this absolute path can show in a world. Below [`ROOT`] it needs
+/// Whether a host file at this absolute path can be visible in a simulation. Below [`ROOT`] it needs
 /// [`Setup::needed`](crate::Setup::needed).
 pub fn is_of_host(path: &Path) -> bool {
     if let Some(entry) = path.strip_prefix(ROOT).ok().and_then(|below| below.iter().next()) {

@@ -16,7 +16,7 @@ pub(crate) const ANSWER_MAX: usize = 32 << 10;
 /// A directed link between two nodes.
 pub type Link = (u16, u16);
 
-/// A request to the world.
+/// A request to the tracer.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Request {
     /// Starts a node that is not running. Answered by [`NodeState`].
@@ -40,27 +40,27 @@ pub enum Request {
     Terminate(u16),
     /// Asks for the state of a node. Answered by [`NodeState`].
     State(u16),
-    /// Carries nothing over exactly these links from now on. Answered by nothing.
+    /// Cuts exactly these links, replacing the previous set. Empty response.
     Cut(BTreeSet<Link>),
     /// Asks for counters. Answered by [`Counters`].
     Counters,
-    /// Sets the wall clock of a node. Answered by nothing.
+    /// Sets the wall clock of a node. Empty response.
     SetClock {
         /// The node.
         node: u16,
-        /// Nanoseconds ahead of the time of the world.
+        /// Offset from the simulation's time, in nanoseconds.
         ahead: i64,
-        /// Nanoseconds that it gains in each second.
+        /// Drift, in nanoseconds per second.
         gains: i64,
-        /// Nanoseconds that it is further ahead in every second half of a period, and the length of
-        /// a half.
+        /// Clock strobe: an extra offset in nanoseconds during the second half of each period, and the length of a
+        /// half.
         strobe: Option<(i64, u64)>,
     },
     /// Kills a node so that its peers hear nothing until its next start. Answered by
     /// [`NodeState`].
     PowerOff(u16),
-    /// Gives these links conditions and packet faults, and the others none. The keys are those of
-    /// [`link_key`]. Answered by nothing.
+    /// Sets the conditions and packet faults of these links, and clears those of all others. The keys come from
+    /// [`link_key`]. Empty response.
     ShapePackets(BTreeMap<u32, (LinkConditions, PacketFaults)>),
     /// Sends probe packets over a link. Answered by [`Measured`], at once.
     Measure {
@@ -75,40 +75,38 @@ pub enum Request {
     },
     /// Asks for counters. Answered by [`PacketCounters`].
     PacketCounters,
-    /// Concerns the disk of a node.
+    /// A request about the disk of a node.
     Disk(u16, DiskRequest),
-    /// Says that the run begins, from which the times of triggered faults and events count.
-    /// Answered by nothing.
+    /// Marks the beginning of the run, from which the times of triggered faults and events count. Empty response.
     Begin,
-    /// Says that a node was seen in another role. Answered by nothing.
+    /// Reports that a node was seen in another role. Empty response.
     Role(u16, String),
-    /// Waits for the next triggered fault. Answered by [`Struck`](crate::triggers::Struck), and by
-    /// nothing after the last one.
+    /// Waits for the next triggered fault. Answered by [`Struck`](crate::triggers::Struck); empty after the last one.
     NextStrike,
     /// Ends the cut or the pause of the triggered fault with this index. Answered by the nodes that
     /// it has killed, and that are to be started now.
     HealStrike(usize),
-    /// Gives up the triggered faults whose event has not come. Answered by nothing.
+    /// Cancels the triggered faults whose event has not occurred. Empty response.
     EndStrikes,
-    /// Asks for the ends of a node's child processes since the last such request. Answered by a list of
+    /// Asks which child processes of a node died of a signal since the last such request. Answered by a list of
     /// [`SignalledChild`].
     SignalledChildren(u16),
-    /// Says which nodes lead: one, or all in a system without leaders. Answered by nothing.
+    /// Reports which nodes lead: one, or all in a leaderless system. Empty response.
     Leaders(Vec<u16>),
-    /// Lets the events of a triggered fault count that was held back. Answered by nothing.
+    /// Arms a triggered fault that was held back, so that its events count from now on. Empty response.
     ArmStrike {
         /// Its position in the [`Setup`](crate::Setup).
         index: usize,
         /// The node that `of same` means.
         node: Option<u16>,
     },
-    /// Moves the start of all triggered faults that are held back. Answered by nothing.
+    /// Delays the start of all triggered faults that are not armed yet. Empty response.
     PostponeStrikes(std::time::Duration),
-    /// Gives up one triggered fault. Answered by whether it was still waiting.
+    /// Cancels one triggered fault. Answered by whether it was still waiting.
     GiveUpStrike {
         /// Its position in the [`Setup`](crate::Setup).
         index: usize,
-        /// The reason, if it is not that its event has not come.
+        /// The reason for cancelling; `None` means that the event has not occurred.
         reason: Option<String>,
     },
     /// Asks a node to end, by a signal to its main process only. Answered by
@@ -119,11 +117,11 @@ pub enum Request {
         /// The number of the signal.
         signal: i32,
     },
-    /// Asks how the logs of the nodes have grown; the first such request starts the records. Answered by
-    /// a list of the oldest [`LogLength`]s, which is empty once all are told. Needs
+    /// Asks how the nodes' logs have grown; the first such request starts the recording. Answered by a list of the
+    /// oldest [`LogLength`]s, which is empty once all are fetched. Needs
     /// [`Setup::own_machines`](crate::Setup::own_machines).
     LogLengths,
-    /// Keeps the data on exactly these links back from now on. Answered by nothing.
+    /// Holds back the data on exactly these links, replacing the previous set. Empty response.
     Hold(std::collections::BTreeSet<Link>),
 }
 
@@ -140,7 +138,7 @@ pub struct LogLength {
     pub is_after_trigger: bool,
 }
 
-/// A process of a node, other than its main one, that a signal other than SIGKILL has ended.
+/// A child process of a node that died of a signal other than SIGKILL.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SignalledChild {
     /// The name of its program, as in /proc.
@@ -152,22 +150,22 @@ pub struct SignalledChild {
 /// A request about the disk of a node.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub enum DiskRequest {
-    /// Mounts an empty disk on the folder `disk` of the node. Answered by nothing.
+    /// Mounts an empty disk on the node's folder `disk`. Empty response.
     Create,
-    /// Sets its conditions; random errors are drawn from the number. Answered by nothing.
+    /// Sets the disk's conditions, and the seed for its random errors. Empty response.
     SetConditions(DiskConditions, u64),
-    /// Makes everything durable. Answered by nothing.
+    /// Makes everything durable. Empty response.
     SyncAll,
     /// Asks for its counters. Answered by [`disk::DiskCounters`].
     Counters,
     /// Reverts the changes that were not synced. No program may use the disk. Answered by
     /// [`disk::PowerLoss`].
     LosePower(Unsynced),
-    /// Detaches the disk, and leaves its folder `data` beside it. Answered by nothing.
+    /// Detaches the disk, and leaves its folder `data` beside it. Empty response.
     Remove,
-    /// Sets its model, and makes everything durable. Answered by nothing.
+    /// Sets the disk's model, and makes everything durable. Empty response.
     SetModel(DiskModel),
-    /// Asks for the losses of its latest power loss. Answered by [`disk::LossReport`].
+    /// Asks what the latest power loss discarded. Answered by [`disk::LossReport`].
     LastLoss,
     /// Asks for [`disk::Tree::changes`], with those of mapped files. Answered by that number.
     Changes,
@@ -191,7 +189,7 @@ pub struct PacketFaults {
 /// The arrivals of probe packets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Measured {
-    /// Their number and times.
+    /// The number and timing of the packets that arrived.
     pub probed: Probed,
     /// Packets that arrived twice.
     pub duplicates: u32,

@@ -18,7 +18,7 @@ use crate::events::Kind;
 
 const FORM: &str = "the form is `SCOPE, before|after EVENT [NUMBER] [of NODE][, torn][: NAME]`";
 
-/// The beginning of a name that is the whole path of a file, and no part of it.
+/// Prefix that marks a name as the whole path of a file, rather than a substring.
 const WHOLE_PATH: &str = "./";
 
 /// The nodes that a fault hits.
@@ -28,11 +28,11 @@ pub enum Scope {
     Thread,
     /// The node of the event.
     One,
-    /// That node and the next ones by number, so that they are a majority.
+    /// The node of the event, and enough of the next nodes by number to form a majority.
     Majority,
     /// All nodes.
     All,
-    /// The node from which that of the event has heard last.
+    /// The node that most recently sent data to the node of the event.
     Peer,
     /// All nodes but that of the event.
     Others,
@@ -50,9 +50,9 @@ const SCOPES: [(Scope, &str); 6] = [
 /// A node that is known only during the run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Whose {
-    /// The one that was last seen to lead.
+    /// The node that was last seen as leader.
     Leader,
-    /// The one that the step before has hit.
+    /// The node that the previous step hit.
     Same,
 }
 
@@ -68,7 +68,7 @@ pub struct Trigger {
     pub is_after: bool,
     /// The kind of event.
     pub kind: Kind,
-    /// The number of the event among those that fit, from 1.
+    /// Which matching event triggers the fault, counted from 1.
     pub number: u64,
     /// The node of the event; none for any.
     pub node: Option<u16>,
@@ -108,7 +108,7 @@ impl Trigger {
         Trigger { name: format!("{start}{name}"), ..Trigger::after(kind) }
     }
 
-    /// Whether an event of its kind with this name fits.
+    /// Whether an event of the trigger's kind with this name matches.
     pub fn fits(&self, name: &str) -> bool {
         match self.kind {
             Kind::Call => crate::functions::is_named(name, &self.name),
@@ -209,20 +209,20 @@ impl FromStr for Trigger {
     }
 }
 
-/// The action of the tracer at an event.
+/// The fault that the tracer injects at an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Effect {
     /// The nodes are killed.
     Kill,
-    /// They are killed without a word to their peers, and their disks lose what was not synced.
+    /// The nodes are killed without their peers noticing, and their disks lose unsynced data.
     PowerLoss,
-    /// They are cut off from the other nodes; all nodes from each other.
+    /// The nodes are partitioned from the others. If all nodes are hit, each is isolated.
     Cut,
-    /// They do not run.
+    /// The nodes are paused.
     Pause,
 }
 
-/// A fault that waits for its event.
+/// A fault that an event triggers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Strike {
     /// The event.
@@ -237,20 +237,20 @@ pub struct Strike {
     pub seed: u64,
 }
 
-/// The end of the wait for an event.
+/// The outcome of a triggered fault: it fired, or was cancelled.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Struck {
     /// The position of the triggered fault in the [`Setup`](crate::Setup).
     pub index: usize,
     /// The triggered fault.
     pub strike: Strike,
-    /// Number of events that fitted.
+    /// Number of matching events.
     pub seen: u64,
     /// The fault, or the reason why there was none.
     pub hit: Result<Hit, String>,
 }
 
-/// A fault that the tracer has begun.
+/// A triggered fault that has fired.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hit {
     /// Nanoseconds since the beginning of the run.
@@ -261,7 +261,7 @@ pub struct Hit {
     pub name: String,
     /// The nodes that were hit.
     pub nodes: Vec<u16>,
-    /// Changes that their disks lost.
+    /// Number of unsynced changes that the nodes' disks lost.
     pub lost: u64,
 }
 

@@ -23,9 +23,9 @@ use crate::tracer::world::{Action, Trouble, World};
 
 pub(super) const SYS_io_pgetevents: i64 = 333;
 
-/// Most requests of all contexts of a process: the default of `fs.aio-max-nr`.
+/// Maximum number of requests in all AIO contexts of a process: the default of `fs.aio-max-nr`.
 const REQUESTS_MAX: usize = 65_536;
-/// Room of a context that has asked for less. The kernel rounds up to a page of events.
+/// Minimum capacity of an AIO context. The kernel rounds up to a page of events.
 const CAPACITY_MIN: usize = 127;
 
 /// Operations and flags of `struct iocb`.
@@ -270,7 +270,7 @@ impl World {
         faults.into_iter().try_for_each(|fault| self.trigger_fault(fault))
     }
 
-    /// Lets a thread look at its call again, unless a signal has ended that.
+    /// Wakes a thread to retry its call, unless a signal has already interrupted the call.
     fn wake_for_event(&mut self, id: Id) {
         let waits = self.threads.get(&id).is_some_and(|thread| {
             matches!(thread.number, SYS_io_getevents | SYS_io_pgetevents | SYS_io_destroy)

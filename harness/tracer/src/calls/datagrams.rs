@@ -14,7 +14,7 @@ use crate::tracer::world::{Action, READABLE, Trouble, World};
 
 /// Larger datagrams are refused without reading them.
 const SIZE_MAX: u64 = 1 << 16;
-/// Most messages of one call (UIO_MAXIOV).
+/// Maximum number of messages in one call (UIO_MAXIOV).
 const MESSAGES_MAX: u64 = 1024;
 /// Offsets of `msg_control`, `msg_controllen` and `msg_flags` in `struct msghdr`, and of `msg_len` behind it.
 const CONTROL: u64 = 32;

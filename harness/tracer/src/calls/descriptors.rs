@@ -58,7 +58,7 @@ impl World {
         Ok(Some(known))
     }
 
-    /// Calls after which a descriptor may be another file.
+    /// Handles calls after which a descriptor may refer to another file.
     pub(super) fn close(&mut self, id: Id, number: i64) -> Result<Action, Trouble> {
         let (_, [first, second, third, ..]) = self.call_of(id)?;
         let closed = match number {

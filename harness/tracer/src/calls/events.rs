@@ -1,4 +1,4 @@
-//! Recognises the events of nodes in their system calls. Syncs are noted where they begin.
+//! Recognises the events of nodes in their system calls. A sync is recorded when it begins.
 
 use std::os::fd::{AsFd, AsRawFd};
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ use crate::tracer::files::Opened;
 use crate::tracer::tables::{self, Id};
 use crate::tracer::world::{Trouble, World};
 
-/// Most bytes of one part of a write to a log that are looked at.
+/// Maximum number of bytes inspected in each buffer of a write to a log.
 const LOGGED_MAX: u64 = 64 << 10;
 
 /// The path below the data of a node, or else the whole path.

@@ -1,5 +1,5 @@
-//! Reads and writes of files. The kernel performs most of them. The tracer performs those after which
-//! it has something to do: a sync, or an update of its copy of a mapped file.
+//! Reads and writes of files. The kernel performs most of them. The tracer performs those that need a follow-up: a
+//! sync, or an update of its copy of a mapped file.
 
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -16,9 +16,9 @@ use crate::tracer::files::Opened;
 use crate::tracer::tables::Id;
 use crate::tracer::world::{Action, Trouble, World};
 
-/// Most parts of a read or write (IOV_MAX).
+/// Maximum number of buffers in a read or write (IOV_MAX).
 const PARTS_MAX: u64 = 1024;
-/// Most bytes of a read or write (MAX_RW_COUNT).
+/// Maximum number of bytes in a read or write (MAX_RW_COUNT).
 const BYTES_MAX: u64 = 0x7fff_f000;
 /// The flags of pwritev2(2) that the world knows.
 const KNOWN_FLAGS: i32 = RWF_HIPRI | RWF_DSYNC | RWF_SYNC | RWF_NOWAIT | RWF_APPEND;
@@ -146,7 +146,7 @@ impl World {
         Ok(())
     }
 
-    /// The stubs count the writes that need no stop.
+    /// Adds a write to the node's byte count. Writes that need no ptrace stop are counted by the stubs instead.
     pub(super) fn count_write(&mut self, id: Id, write: &Transfer) {
         let node = self.node_of(id);
         self.meters.of(node).written += write.length();

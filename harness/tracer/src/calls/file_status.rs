@@ -1,4 +1,4 @@
-//! Replaces the facts of the machine in the status of files and in the entries of folders.
+//! Replaces host-specific values in file metadata and directory entries.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -25,7 +25,7 @@ use crate::tracer::world::{Action, Trouble, World};
 const BLOCK: u64 = 4096;
 /// Bytes of a `struct linux_dirent64` before its name: inode, offset, length and type.
 const ENTRY_HEADER: usize = 19;
-/// Leaves 30 bits of a hash, which every file system takes as a position in a folder.
+/// Shift that leaves 30 bits of a hash, which every file system accepts as a directory offset.
 const POSITION_SHIFT: u32 = 34;
 
 /// The fields of a status that the world may replace.
@@ -38,7 +38,7 @@ struct Status {
     modified: u64,
 }
 
-/// The values of these fields in the world.
+/// The values that programs see for the fields of `Status`.
 struct Shown {
     number: u64,
     links: u64,
@@ -46,7 +46,7 @@ struct Shown {
     /// Units of 512 bytes.
     blocks: u64,
     times: Times,
-    /// Whether the log leaves out its owner. In a copy of the machine as an image, one user owns all.
+    /// Whether the log omits the file's owner, because one user owns all files in an image of the host.
     is_installed: bool,
 }
 
@@ -118,7 +118,7 @@ impl World {
         })
     }
 
-    /// The number of names of a file, without those under which a disk keeps it after a removal.
+    /// The link count of a file, without the links under which a simulated disk keeps removed files.
     fn links(&self, id: Id, status: &Status) -> u64 {
         let Some(kept) = self.disks.node_of(status.file.0).map(removed_files) else {
             return status.links;
@@ -222,8 +222,8 @@ impl World {
         Ok(())
     }
 
-    /// getdents64(2). A shared folder for temporary files lists only those of the world, unless a
-    /// program has read a file of the machine there, and may look for its neighbours.
+    /// getdents64(2). A shared temporary folder lists only the simulation's own files, unless a program has read a host
+    /// file there and may look for its neighbours.
     pub(super) fn list(&mut self, id: Id) -> Result<Action, Trouble> {
         let Some(path) = self.named_path(id).map(Path::to_owned) else { return perform() };
         let shared = SHARED_TEMPORARY.iter().find(|shared| path == Path::new(shared));
@@ -240,8 +240,7 @@ impl World {
         self.list_by_hash(id, &path)
     }
 
-    /// Lists a folder in an order that every machine has. The position is the hash of a name, so it
-    /// survives removals.
+    /// Lists a folder in the same order on every host. The offset is the hash of a name, so it survives removals.
     fn list_by_hash(&mut self, id: Id, path: &Path) -> Result<Action, Trouble> {
         // The kernel reports a file that is no folder, and lists one that was removed.
         let Ok(listed) = fs::read_dir(path) else { return perform() };
@@ -273,7 +272,7 @@ impl World {
         self.give_entries(id, path, entries)
     }
 
-    /// Answers getdents64(2) with those of a folder's names whose position follows that of the descriptor.
+    /// Answers getdents64(2) with the entries that follow the descriptor's current offset.
     fn give_entries(
         &mut self,
         id: Id,
@@ -319,7 +318,7 @@ impl World {
         answer(bytes.len() as i64)
     }
 
-    /// Gives the entries that the kernel has listed the inode numbers of the world.
+    /// Replaces the inode numbers in the kernel's listing with the simulation's own.
     pub(super) fn hide_entries(&mut self, id: Id, length: i64) -> Result<(), Trouble> {
         let (tracee, [descriptor, at, ..]) = self.call_of(id)?;
         let mut entries = vec![0; usize::try_from(length).unwrap_or(0)];
@@ -347,9 +346,8 @@ impl World {
     }
 }
 
-/// Whether this is a Python source of the machine whose compiled form may be beside it. That form
-/// is valid only with the true time of the source. All other files of the machine are as old as the
-/// world, so that touching one changes no run.
+/// Whether this is a Python source on the host that may have cached bytecode, which is valid only with the source's
+/// real mtime. All other host files appear as old as the simulation, so touching one changes no run.
 fn has_compiled_form(path: &Path) -> bool {
     let compiled = path.with_file_name("__pycache__");
     path.extension().is_some_and(|extension| extension == "py")

@@ -1,5 +1,5 @@
-//! Follows the use of files: the ones that programs read from the machine, the times of those that
-//! they change, and reads of the random devices.
+//! Tracks the use of files: which host files programs read, the timestamps of files that they change, and reads of the
+//! random devices.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -24,7 +24,7 @@ use crate::tracer::world::{Action, Trouble, World};
 
 /// The descriptor of the current folder, as an argument of a call.
 const HERE: u64 = AT_FDCWD as u64;
-/// Most random bytes of one read.
+/// Maximum number of random bytes that one read returns.
 const RANDOM_MAX: u64 = 32 << 20;
 
 /// A file as a program names it: the descriptor of a folder, and the address of a path. Without a
@@ -39,7 +39,7 @@ enum Effect {
     Executes,
     Examines,
     Creates,
-    /// It gives this other file a further name.
+    /// The call creates a hard link to this other file.
     Links(Name),
     Removes,
     /// It moves this other file here.
@@ -47,7 +47,8 @@ enum Effect {
     Truncates,
     /// It changes the mode or the owner.
     ChangesStatus,
-    /// It sets the times to two values at this address, whose fractions have this many nanoseconds.
+    /// The call sets the timestamps from two values at this address. The number is the unit of their fractions, in
+    /// nanoseconds.
     SetsTimes(u64, Option<i64>),
 }
 
@@ -94,7 +95,7 @@ fn is_missing(path: &Path) -> bool {
 }
 
 impl World {
-    /// Looks at a call that may use a file. Returns none if the call goes on.
+    /// Inspects a call that may use a file. Returns `None` if the call should proceed as usual.
     pub(super) fn call_on_file(&mut self, id: Id, number: i64) -> Result<Option<Action>, Trouble> {
         let (_, arguments @ [first, second, third, ..]) = self.call_of(id)?;
         match number {
@@ -140,7 +141,7 @@ impl World {
         file.is_ok_and(|path| ::record::is_assertion_pipe(&path))
     }
 
-    /// The operation on a file that a call is going to be, unless it is a sync or will surely fail.
+    /// The file event that a call is about to cause; `None` for a sync, or for a call that will surely fail.
     pub(super) fn file_event(
         &self,
         id: Id,
@@ -415,7 +416,7 @@ impl World {
         root.find(&self.enclosure, *inside, &root.inner_path(&target))
     }
 
-    /// The path at which the tracer finds a file of a caller that has the root folder of its node.
+    /// Translates a path as the caller's node sees it into the path at which the tracer finds the file.
     pub(super) fn find_on_machine(&self, id: Id, path: PathBuf) -> PathBuf {
         match self.machines.get(&self.node_of(id)) {
             Some(machine) => machine.find(path),
@@ -423,7 +424,7 @@ impl World {
         }
     }
 
-    /// The thing behind a descriptor of the caller.
+    /// The kind of object that a descriptor of the caller refers to.
     fn opened(&mut self, id: Id, descriptor: u64) -> Result<Opened, Trouble> {
         // The kernel reports a descriptor that does not exist.
         Ok(self.describe(id, descriptor as i32)?.map_or(Opened::Other, |known| known.opened))

@@ -1,4 +1,4 @@
-//! Calls about files: what differs from machine to machine, or from run to run, is replaced.
+//! System calls on files. Results that differ between hosts or runs are replaced.
 
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
@@ -53,7 +53,7 @@ impl World {
         perform()
     }
 
-    /// fallocate(2) without the memory that it would take.
+    /// Emulates fallocate(2) without using the memory that it would take.
     pub(super) fn allocate(&mut self, id: Id) -> Result<Action, Trouble> {
         let (_, [descriptor, mode, offset, length, ..]) = self.call_of(id)?;
         let mode = mode as i32;
@@ -70,7 +70,7 @@ impl World {
         answer(0)
     }
 
-    /// Replaces what a call tells about the machine.
+    /// Replaces host-specific information in the result of a call.
     pub(super) fn hide_machine(&mut self, id: Id, number: i64, result: i64) -> Result<(), Trouble> {
         let (tracee, [first, second, third, _, fifth, _]) = self.call_of(id)?;
         match number {

@@ -8,7 +8,7 @@ use crate::scheduler::threads::FutexKey as Key;
 use crate::tracer::tables::{Id, Next, State, Wait};
 use crate::tracer::world::{Action, Trouble, World};
 
-/// Added to the inode of a file that processes share, to distinguish it from the id of a process.
+/// Flag added to the inode number in the key of a shared futex, to distinguish it from a process id.
 const SHARED: u64 = 1 << 63;
 
 impl World {
@@ -62,7 +62,7 @@ impl World {
         }
     }
 
-    /// Identifies the memory. Processes that share it see it at different addresses.
+    /// The key that identifies a futex. Processes that share one see it at different addresses.
     fn futex_key(&self, id: Id, address: u64, is_private: bool) -> Result<Key, Trouble> {
         let thread = self.caller(id)?;
         let own = (u64::from(thread.process), address);
@@ -105,8 +105,8 @@ impl World {
         woken.len() as i64
     }
 
-    /// Wakes the threads that wait for a robust mutex whose owner has just ended in this process. The
-    /// kernel has marked the mutex, but does not know them.
+    /// Wakes the threads that wait for a robust mutex whose owner has just exited in this process. The kernel has
+    /// marked the mutex, but does not know the waiters.
     pub(crate) fn wake_robust_futexes(&mut self, process: Id) {
         let own = self.threads.at_own_futexes(process).map(|(_, id)| id);
         let shared = self.threads.at_futexes((SHARED, 0), (u64::MAX, u64::MAX));
@@ -124,7 +124,7 @@ impl World {
         }
     }
 
-    /// Lets threads wait at another address. Returns their number.
+    /// Requeues waiting threads to another futex. Returns their number.
     fn move_futex(&mut self, from: Key, key: Key, count: u32) -> i64 {
         let moved: Vec<Id> = self.threads.at_futexes(from, from).take(count as usize).collect();
         for &id in &moved {
@@ -138,7 +138,7 @@ impl World {
         moved.len() as i64
     }
 
-    /// Changes a second value, wakes threads at the first, and at the second if its old value fits.
+    /// FUTEX_WAKE_OP: changes a second futex, wakes threads at the first, and at the second if its old value matches.
     fn wake_operation(&mut self, id: Id, key: Key, count: usize) -> Result<Action, Trouble> {
         let (tracee, [_, operation, _, more, address, encoded]) = self.call_of(id)?;
         let encoded = encoded as u32;

@@ -1,5 +1,5 @@
-//! Files of the machine that a program reaches through a symbolic link that the world has made, as after
-//! `ln -s /opt/db/conf data/conf`. Such a link is gone when the files of a run are kept.
+//! Host files that a program reaches through a symbolic link created in the simulation, as after `ln -s /opt/db/conf
+//! data/conf`. Such a link is gone when the files of a run are kept.
 
 use std::path::{Path, PathBuf};
 
@@ -23,7 +23,7 @@ impl World {
         }
     }
 
-    /// Replaces one such link in a path by its target.
+    /// Replaces a symbolic link that was created in the simulation by its target, in a path.
     fn follow_own_link(&self, path: &Path) -> Option<PathBuf> {
         let link = path.ancestors().find(|part| {
             part.symlink_metadata()

@@ -1,5 +1,5 @@
-//! Writes to the files of the machine. Whether they succeed depends on the user and on the mounts, so their
-//! outcome is an input of a world, like the content of a file.
+//! Writes to host files. Whether they succeed depends on the user and on the mounts, so their outcome is an input of
+//! the simulation, like the content of a file.
 
 use std::path::{Path, PathBuf};
 
@@ -11,7 +11,7 @@ use crate::tracer::tables::Id;
 use crate::tracer::world::World;
 
 impl World {
-    /// The error that the current call had in the run whose files are restored.
+    /// The errno with which this write failed in the original run, when that run's files are restored.
     pub(super) fn refusal_of_write(&self, id: Id) -> Option<i32> {
         let written = self.files.calls.get(&id)?.written.as_ref()?;
         self.files.refused_writes.get(&self.outside(written)).copied()

@@ -6,7 +6,7 @@ use super::refuse;
 use crate::ptrace::tracee::Tracee;
 use crate::tracer::world::Trouble;
 
-/// Most buffers of one call (IOV_MAX).
+/// Maximum number of buffers in one call (IOV_MAX).
 const BUFFERS_MAX: u64 = 1024;
 /// Size of `sockaddr_storage`.
 const ADDRESS_MAX: u64 = 128;
@@ -63,9 +63,9 @@ pub(super) fn write_address(
 /// The arguments of a call that reads or writes one message.
 pub(super) struct Message {
     pub(super) buffers: Vec<Buffer>,
-    /// The place of a `sockaddr`, or 0. Then its length for a write, or the place of that for a read.
+    /// The address of a `sockaddr`, or 0; then its length for a write, or the address of its length for a read.
     pub(super) address: (u64, u64),
-    /// The place of the `struct msghdr`, if there is one.
+    /// The address of the `struct msghdr`, if there is one.
     pub(super) header: Option<u64>,
     pub(super) flags: i32,
 }

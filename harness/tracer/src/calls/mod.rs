@@ -51,12 +51,12 @@ const SENDS_SIGNAL: [i64; 6] = [
     SYS_pidfd_send_signal,
 ];
 
-/// The program gets this error.
+/// Fails the current call with this errno.
 fn refuse<T>(errno: i32) -> Result<T, Trouble> {
     Err(Trouble::Errno(errno))
 }
 
-/// The call returns this.
+/// Makes the current call return this result.
 fn answer(result: i64) -> Result<Action, Trouble> {
     Ok(Action::Go(Next::Answer(result)))
 }
@@ -111,7 +111,7 @@ impl World {
         Ok(Action::Go(if self.options.full_log { Next::Perform } else { Next::Leave }))
     }
 
-    /// Decides about the current call of a thread.
+    /// Decides how to handle the system call that a thread has just begun.
     pub(crate) fn begin_call(&mut self, id: Id) -> Result<Action, Trouble> {
         let number = self.caller(id)?.number;
         if let Some(action) = self.call_on_file(id, number)? {
@@ -174,7 +174,7 @@ impl World {
         }
     }
 
-    /// Hides the machine from the result of a call that the kernel has performed.
+    /// Removes host-specific information from the result of a call that the kernel has performed.
     pub(crate) fn end_call(&mut self, id: Id, result: i64) -> Result<(), Trouble> {
         let (tracee, arguments) = self.call_of(id)?;
         let number = self.caller(id)?.number;

@@ -1,5 +1,5 @@
-//! Calls that create, move and remove names on disks that can fail. New names are recorded before
-//! the kernel creates them. The tracer itself moves and removes names, and keeps what they named.
+//! Calls that create, rename and remove directory entries on disks that can fail. New entries are recorded before the
+//! kernel creates them. The tracer performs renames and removals itself, and keeps the old files.
 
 use std::ffi::{OsStr, OsString};
 use std::os::fd::OwnedFd;
@@ -16,11 +16,11 @@ use super::{answer, refuse};
 use crate::tracer::tables::Id;
 use crate::tracer::world::{Action, Trouble, World};
 
-/// Longest path of the kernel.
+/// The kernel's limit on the length of a path.
 const PATH_BYTES_MAX: usize = 4096;
-/// Most symbolic links in a row that the kernel follows.
+/// Maximum number of nested symbolic links that the kernel follows.
 const LINKS_MAX: usize = 40;
-/// Folders without disks, whose links mean something else for the tracer.
+/// Folders that are never on a simulated disk, and whose links resolve differently for the tracer.
 const ELSEWHERE: [&[u8]; 3] = [b"/proc/", b"/dev/", b"/sys/"];
 /// The descriptor of the current folder, as an argument of a call.
 const HERE: u64 = AT_FDCWD as u64;
@@ -59,7 +59,7 @@ fn other_kind(found: Kind) -> i32 {
     if found == Kind::Directory { EISDIR } else { ENOTDIR }
 }
 
-/// The meaning of a symbolic link at the end of a path.
+/// Whether a path that ends in a symbolic link means the link itself or its target.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum LastLink {
     Itself,
@@ -123,7 +123,7 @@ impl World {
         Ok(None)
     }
 
-    /// The place of a path; none if its directory is not on a disk.
+    /// The directory entry that a path names; `None` if its directory is not on a simulated disk.
     fn place(&mut self, id: Id, path: Path) -> Result<Option<Place>, Trouble> {
         self.resolve(id, path, LastLink::Itself)
     }

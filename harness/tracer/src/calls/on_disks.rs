@@ -27,14 +27,13 @@ pub(crate) struct FileCalls {
     /// The threads that wait for a sync, each with the result of its call.
     pub(super) syncing: BTreeMap<Id, (Syncing, i64)>,
     pub(super) contexts: Contexts,
-    /// The flags of all calls that opened or changed a descriptor. Until O_DSYNC or O_DIRECT is among
-    /// them, most reads and writes need no look at their file.
+    /// The union of all flags with which descriptors were opened or changed. Until it includes O_DSYNC or O_DIRECT,
+    /// most reads and writes need no check of their file.
     pub(super) flags_in_use: i32,
 }
 
 impl World {
-    /// Decides about a call that may concern a file. Returns none if the call goes on as usual; it
-    /// was recorded then.
+    /// Handles a call that may concern a file on a disk. Returns `None` if the call was recorded and proceeds as usual.
     pub(super) fn call_on_disk(&mut self, id: Id, number: i64) -> Result<Option<Action>, Trouble> {
         if let Some((syncing, result)) = self.file_calls.syncing.remove(&id) {
             return self.wait_for_sync(id, syncing, result).map(Some);

@@ -21,7 +21,7 @@ use crate::{WorldError, clock};
 /// Keys of the auxiliary vector (getauxval(3)).
 const AUX_RANDOM: u64 = 25;
 const AUX_VDSO: u64 = 33;
-/// Most words on a stack before the auxiliary vector: arguments and environment.
+/// Maximum number of stack words before the auxiliary vector: arguments and environment.
 const STACK_WORDS_MAX: u64 = 1 << 16;
 
 impl World {
@@ -69,7 +69,7 @@ impl World {
         bytes
     }
 
-    /// Signals are sent by the kernel, except for those that end a process at once.
+    /// kill(2) and its relatives. The kernel sends the signal, unless it is one that ends a process at once.
     pub(super) fn kill(&mut self, id: Id, number: i64) -> Result<Action, Trouble> {
         let (_, [first, second, third, ..]) = self.call_of(id)?;
         let signal =
@@ -118,7 +118,7 @@ impl World {
         self.processes.iter().find(|(_, process)| process.inside == inner).map(|(id, _)| *id)
     }
 
-    /// The id inside of the world of the process to which a descriptor of the caller refers.
+    /// The pid, inside the simulation, of the process to which a pidfd of the caller refers.
     fn inner_id_of_pidfd(&self, id: Id, descriptor: i32) -> Option<i32> {
         let info = self
             .enclosure
@@ -202,7 +202,7 @@ impl World {
         Ok(())
     }
 
-    /// Prepares the code that was mapped here: replaces instructions that draw random numbers or throw.
+    /// Patches the code mapped in this range: replaces instructions that draw random numbers or throw exceptions.
     pub(super) fn prepare_code(&mut self, id: Id, within: Range<u64>) -> Result<(), Trouble> {
         let tracee = self.caller(id)?.tracee;
         let maps = self.enclosure.about(tracee.0, "maps")?;
@@ -259,12 +259,12 @@ impl Mapping<'_> {
         (inode != 0 && !is_clock).then_some(Mapping { start, end, is_code, offset, inode, file })
     }
 
-    /// The address of a place in the file, if it is in this mapping.
+    /// The address of a file offset, if this mapping contains it.
     pub(crate) fn address_of(&self, offset: u64) -> Option<u64> {
         Some(self.start + offset.checked_sub(self.offset)?).filter(|address| *address < self.end)
     }
 
-    /// Identifies the code, which other processes map too.
+    /// Identifies the mapped code across all processes that map it.
     fn key(&self) -> (u64, u64, u64) {
         (self.inode, self.offset, self.end - self.start)
     }

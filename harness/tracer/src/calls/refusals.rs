@@ -1,4 +1,4 @@
-//! Counts the calls that Linux would perform and a world does not.
+//! Counts the system calls that the simulation refuses although Linux would perform them.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use crate::Refused;
 use crate::tracer::tables::Id;
 use crate::tracer::world::{Trouble, World};
 
-/// Most pairs of a program and a call that are counted.
+/// Maximum number of distinct (program, call) pairs that are counted.
 const KINDS_MAX: usize = 100;
 
 /// The numbers of refused calls, by program and call.

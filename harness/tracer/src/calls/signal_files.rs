@@ -41,7 +41,7 @@ impl World {
         Ok(())
     }
 
-    /// Sends a signal to a process that reads it from a file. Returns false if it does not.
+    /// Delivers a signal to a process that reads it through signalfd(2). Returns false if the process does not.
     pub(crate) fn signal_to_file(
         &self,
         process: Id,

@@ -16,12 +16,12 @@ use crate::tracer::world::{Action, READABLE, Trouble, World};
 
 /// The flags in the type of a socket.
 const TYPE_FLAGS: i32 = SOCK_NONBLOCK | SOCK_CLOEXEC;
-/// Most bytes of an option.
+/// Maximum size of a socket option, in bytes.
 const OPTION_MAX: u64 = 512;
-/// After so many new sockets the closed ones are forgotten.
+/// Closed sockets are dropped from the tables each time this many new sockets have been created.
 const SWEEP_EVERY: usize = 1 << 14;
 
-/// The protocol of a socket that the world has.
+/// The protocol of a socket, if the simulation supports it.
 fn protocol(family: i32, kind: i32, protocol: i32) -> Option<Protocol> {
     match (family, kind & !TYPE_FLAGS, protocol) {
         (AF_INET | AF_INET6, SOCK_STREAM, 0 | IPPROTO_TCP) => Some(Protocol::Tcp),
@@ -37,7 +37,7 @@ fn unix_path(address: &[u8]) -> Option<&[u8]> {
     (addresses::family_of(address) == Some(AF_UNIX) && !path.is_empty()).then_some(path)
 }
 
-/// The name of an option whose effect the world lacks.
+/// The name of a socket option, if its effect is not simulated.
 fn missing_option(level: i32, name: i32) -> Option<&'static str> {
     match (level, name) {
         (
@@ -117,7 +117,7 @@ impl World {
         Ok(())
     }
 
-    /// The key and a copy of the socket in the first argument; none if the kernel has all of it.
+    /// The key and a duplicate of the socket in the first argument; `None` if the kernel alone handles that socket.
     fn network_socket(&mut self, id: Id) -> Result<Option<(u64, OwnedFd)>, Trouble> {
         let descriptor = self.call_of(id)?.1[0] as i32;
         match self.describe(id, descriptor)?.map(|known| known.kind) {
@@ -179,7 +179,7 @@ impl World {
         answer(0)
     }
 
-    /// Refuses the Unix sockets of the machine, whose services are not part of the world.
+    /// Refuses connections to the host's Unix sockets, whose services are outside the simulation.
     pub(super) fn check_unix_peer(&mut self, id: Id, address: &[u8]) -> Result<(), Trouble> {
         let status = unix_path(address).and_then(|path| self.status_of(id, AT_FDCWD, path));
         match status.filter(|status| status.st_mode & S_IFMT == S_IFSOCK) {

@@ -1,4 +1,4 @@
-//! The content that programs see instead of files of /proc with the state of the machine.
+//! Substitute content for the files of /proc that would reveal the state of the host.
 
 use std::fmt::Write;
 use std::fs;
@@ -57,7 +57,7 @@ const EMPTY: [&str; 9] = [
     "smaps_rollup",
 ];
 
-/// The lines of a status that are kept, by their beginnings.
+/// Prefixes of the lines that are kept in `/proc/PID/status`.
 const STATUS_KEPT: [&str; 15] = [
     "Name:", "Umask:", "Tgid:", "Pid:", "PPid:", "Uid:", "Gid:", "Groups:", "Threads:", "SigPnd:",
     "ShdPnd:", "SigBlk:", "SigIgn:", "SigCgt:", "Cap",

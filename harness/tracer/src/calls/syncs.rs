@@ -124,8 +124,7 @@ impl World {
         Ok(())
     }
 
-    /// The time at which a sync ends, which is the greatest number on a stuck disk; none if it has
-    /// ended.
+    /// The time at which a sync completes: `u64::MAX` on a stuck disk, `None` if it has completed.
     pub(super) fn sync_due(&mut self, syncing: Syncing) -> Option<u64> {
         let now = self.clock.now;
         match syncing.end {

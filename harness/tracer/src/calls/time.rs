@@ -8,12 +8,12 @@ use crate::ptrace::tracee::Tracee;
 use crate::tracer::tables::{Id, Wait};
 use crate::tracer::world::{Action, Trouble, World};
 
-/// The monitor thread of a Go program sleeps between these times, which is a third of the program's
-/// system calls. Here it always sleeps for the longest.
+/// Go's monitor thread sleeps for a time between these bounds, which causes a third of a Go program's system calls. In
+/// a simulation it always sleeps for the longest.
 const GO_MONITOR_SHORTEST: u64 = 20_000;
 const GO_MONITOR_LONGEST: u64 = 10_000_000;
 
-/// Longest time for which a thread that only yields gives way: 2 to the power of this, in microseconds.
+/// Limit on the backoff of a thread that only yields: 2 to the power of this, in microseconds.
 const YIELD_DOUBLINGS: u32 = 10;
 
 /// Nanoseconds of a `timespec`.
@@ -88,7 +88,7 @@ impl World {
         answer(result)
     }
 
-    /// The deadline of the current call, which is computed when it is first looked at.
+    /// The deadline of the current call. It is computed from `timeout` the first time, and kept for retries.
     pub(super) fn deadline(&mut self, id: Id, timeout: Option<u64>) -> u64 {
         let now = self.clock.now;
         let Some(thread) = self.threads.get_mut(&id) else { return now };
@@ -121,7 +121,7 @@ impl World {
         Ok(Action::Wait(Wait::Time, deadline))
     }
 
-    /// Tells the time that is left until the deadline, if the current call asks for it.
+    /// Writes the time left until the deadline to the caller's memory, if the current call asks for it.
     pub(crate) fn write_time_left(&self, id: Id) -> Result<(), Trouble> {
         let (tracee, arguments) = self.call_of(id)?;
         let thread = self.caller(id)?;

@@ -10,7 +10,7 @@ use crate::scheduler::timers::{Effect, Name, Timer};
 use crate::tracer::tables::Id;
 use crate::tracer::world::{Action, Trouble, World};
 
-/// Most POSIX timers of a process.
+/// Maximum number of POSIX timers of a process.
 const POSIX_TIMERS_MAX: i32 = 1 << 12;
 
 /// Whether a clock counts processor time. Computing takes no time, so its timers never expire.

@@ -24,13 +24,13 @@ use crate::tracer::files::Opened;
 use crate::tracer::tables::{Id, Kind, Next, State, Wait, Watched};
 use crate::tracer::world::{Action, READABLE, Trouble, World};
 
-/// Bytes that a descriptor which is ready takes at once (PIPE_BUF).
+/// Number of bytes that a writable descriptor accepts without blocking (PIPE_BUF).
 const WRITE_MAX: u64 = 4096;
-/// Most bytes of one call in Linux.
+/// Maximum number of bytes that Linux transfers in one call.
 const TRANSFER_MAX: u64 = 0x7fff_f000;
-/// Most bytes of a write that a full log looks at.
+/// Maximum number of bytes of a write that a full log inspects.
 const LOGGED_MAX: u64 = 1 << 20;
-/// Time between two attempts of a call whose readiness no poll tells.
+/// Retry interval for a call whose readiness cannot be polled.
 pub(super) const TRY_AGAIN: u64 = SECOND / 1_000;
 
 const WRITABLE: PollFlags = PollFlags::POLLOUT;
@@ -211,7 +211,7 @@ impl World {
             || self.network.socket(key).is_ok_and(|socket| socket.error != 0)
     }
 
-    /// The places of the sender's address and of its length, if the current call asks for them.
+    /// The memory addresses for the sender's `sockaddr` and for its length, if the current call asks for them.
     fn sender_places(&self, id: Id) -> Result<Option<(u64, u64)>, Trouble> {
         let (tracee, arguments) = self.call_of(id)?;
         Ok(match self.caller(id)?.number {
@@ -337,7 +337,7 @@ impl World {
         perform()
     }
 
-    /// The number of bytes without which a blocking call does not return.
+    /// The number of bytes that a blocking call must transfer before it returns.
     fn needed(&self, id: Id, number: i64) -> Result<u64, Trouble> {
         let (tracee, arguments) = self.call_of(id)?;
         let flags = message_flags(number, arguments);
@@ -407,7 +407,7 @@ impl World {
         Ok(tracee.set_registers(&registers)?)
     }
 
-    /// Moves a thread from the end of its call back to the beginning, where it goes on like this.
+    /// Rewinds a thread from the end of its call to the beginning, and continues it with `action`.
     pub(super) fn repeat(&mut self, id: Id, action: Action) -> Result<(), Trouble> {
         let thread = self.caller(id)?;
         thread.tracee.begin_again(&thread.call)?;

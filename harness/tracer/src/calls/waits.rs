@@ -17,19 +17,19 @@ use crate::clock::SECOND;
 use crate::tracer::tables::{Id, Wait, Watched};
 use crate::tracer::world::{Action, READABLE, Trouble, World};
 
-/// Most descriptors of one call.
+/// Maximum number of descriptors in one call.
 const DESCRIPTORS_MAX: usize = 1 << 16;
-/// Most events that epoll_wait(2) returns at once.
+/// Maximum number of events that epoll_wait(2) returns at once.
 const EVENTS_MAX: usize = 128;
 
-/// Polls without waiting. Returns what happened at each.
+/// Polls without waiting. Returns the ready events of each descriptor.
 fn poll_now(watched: &[Watched]) -> Vec<i16> {
     let mut polls: Vec<pollfd> = watched.iter().map(Watched::to_poll).collect();
     crate::scheduler::threads::poll_now(&mut polls);
     polls.iter().map(|poll| poll.revents).collect()
 }
 
-/// The argument with the timeout of a call at a semaphore or message queue.
+/// The index of the timeout argument of a semaphore or message queue call.
 fn timeout_place(number: i64) -> usize {
     if number == SYS_semtimedop { 3 } else { 4 }
 }
@@ -218,8 +218,7 @@ impl World {
         fstatat(&self.enclosure.proc, OsStr::from_bytes(&path), AtFlags::empty()).ok()
     }
 
-    /// Whether the current call opens a named pipe, and may therefore sleep. Only calls that take
-    /// long are asked.
+    /// Whether the current call opens a named pipe, and may therefore sleep. Checked only for calls that take long.
     pub(crate) fn opens_named_pipe(&self, id: Id) -> bool {
         let Ok((tracee, [first, second, ..])) = self.call_of(id) else { return false };
         let (folder, path) = match self.caller(id).map(|thread| thread.number) {

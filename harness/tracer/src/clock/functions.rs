@@ -18,7 +18,7 @@ unsafe extern "C" {
     static breakwater_tracer_clock_offsets: [u64; NAMES.len()];
 }
 
-/// The code, which can run at any address behind the page of the clock.
+/// The machine code of the clock functions. It can run at any address after the clock page.
 pub(super) fn code() -> &'static [u8] {
     // SAFETY: both symbols are in one section of constants, the end behind the beginning.
     unsafe {

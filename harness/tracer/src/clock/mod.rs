@@ -29,14 +29,14 @@ pub(crate) const SECOND: u64 = 1_000_000_000;
 
 /// The monotonic clock at the start of a world. Some programs subtract from it.
 const MONOTONIC_START: u64 = 1_000 * SECOND;
-/// Duration of reading the clock. A thread that waits for the clock to move therefore ends.
+/// Virtual time that a read of the clock takes, so that a loop which waits for the clock to advance terminates.
 pub(crate) const READ_COST: u64 = 100;
-/// Most nanoseconds that a read takes longer, as a mask. Some libraries gather entropy from the
-/// differences between reads, and abort if those are all equal.
+/// Mask for the random extra nanoseconds that a clock read takes. Some libraries gather entropy from the differences
+/// between reads, and abort if those are all equal.
 const JITTER_MASK: u64 = 31;
 
 const PAGE: usize = 4096;
-/// Address of the page in every process. The code is behind it.
+/// Address of the clock page in every process. The code of the clock functions follows it.
 pub(crate) const ADDRESS: u64 = 0x7000_0000_0000;
 /// Offset of [`Shared`] in the page.
 pub(crate) const SHARED: usize = 64;
@@ -58,11 +58,11 @@ pub(crate) struct Clock {
 
 struct NodeClock {
     page: NonNull<u64>,
-    /// Nanoseconds ahead at `since`.
+    /// Offset at the time `since`, in nanoseconds.
     ahead: i64,
-    /// Nanoseconds gained in each second after `since`.
+    /// Drift after `since`, in nanoseconds per second.
     gains: i64,
-    /// Nanoseconds further ahead in every second half of a period, and the length of a half.
+    /// Clock strobe: an extra offset in nanoseconds during the second half of each period, and the length of a half.
     strobe: Option<(i64, u64)>,
     since: u64,
 }
@@ -115,8 +115,7 @@ impl Clock {
         Ok(())
     }
 
-    /// Sets how far the wall clock of a node is ahead, how much it gains in each second, and
-    /// whether it strobes.
+    /// Sets the offset, the drift per second and the strobe of a node's wall clock.
     pub(crate) fn set(&mut self, node: u16, ahead: i64, gains: i64, strobe: Option<(i64, u64)>) {
         let since = self.now;
         if let Some(clock) = self.nodes.get_mut(&node) {
@@ -125,7 +124,7 @@ impl Clock {
         }
     }
 
-    /// Shows the time to the processes of a node, one of which runs next, until `limit`.
+    /// Publishes the time to a node's processes before one of them runs. It may run until `limit`.
     pub(crate) fn show(&self, node: u16, limit: u64) {
         let Some(clock) = self.nodes.get(&node) else { return };
         let wall = WALL_START.wrapping_add_signed(clock.ahead(self.now));
@@ -145,7 +144,7 @@ impl Clock {
         self.nodes.get(&node).map(|clock| unsafe { clock.page.byte_add(SHARED).cast().as_mut() })
     }
 
-    /// Takes over the time after a process of the node ran.
+    /// Reads the time back from a node's clock page after one of its processes ran.
     pub(crate) fn take(&mut self, node: u16) {
         if let Some(clock) = self.nodes.get(&node) {
             // SAFETY: as in `show`.
@@ -158,7 +157,7 @@ impl Clock {
         self.now += duration;
     }
 
-    /// Lets the time of a read pass that the tracer has answered.
+    /// Advances the time by the cost of a clock read that the tracer has answered.
     pub(crate) fn pass_read(&mut self, cost: u64) {
         self.now += cost + (hash(0, &self.now.to_le_bytes()) >> 32 & self.jitter_mask);
     }
@@ -176,7 +175,7 @@ impl Clock {
         }
     }
 
-    /// The time of the world at which a clock of a node shows this time.
+    /// The simulation time at which a node's clock shows the time `shown`.
     pub(crate) fn when(&self, node: u16, clock: u64, shown: u64) -> u64 {
         self.now.saturating_add(shown.saturating_sub(self.read(node, clock)))
     }

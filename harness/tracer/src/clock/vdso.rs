@@ -8,7 +8,7 @@ use std::path::Path;
 use super::{ADDRESS, PAGE, functions};
 use crate::ptrace::tracee::{Registers, Stop, Tracee, Until, set_arguments};
 
-/// Most pages of a vDSO.
+/// Maximum number of pages of a vDSO.
 const PAGES_MAX: usize = 8;
 /// Keys of the table in PT_DYNAMIC, and its type (elf(5)).
 const PT_DYNAMIC: u32 = 2;
@@ -45,7 +45,7 @@ pub(crate) fn replace(thread: Tracee, base: u64, clock: &Path) -> io::Result<()>
     Ok(())
 }
 
-/// Makes system calls in the name of a thread.
+/// Makes system calls on behalf of a traced thread.
 struct Injection {
     thread: Tracee,
     before: Registers,

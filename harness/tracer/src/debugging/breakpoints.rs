@@ -23,11 +23,11 @@ use crate::tracer::world::World;
 
 /// The instruction `int3`.
 pub(crate) const BREAKPOINT: u8 = 0xcc;
-/// Breakpoints that are fewer bytes apart are written at once.
+/// Breakpoints closer together than this many bytes are written in one batch.
 const BATCH_GAP: u64 = 4096;
-/// Most bytes that are written at once.
+/// Maximum number of bytes written in one batch.
 const BATCH_BYTES_MAX: u64 = 256 << 10;
-/// Most names in a message.
+/// Maximum number of function names listed in a message.
 pub(crate) const NAMES_MAX: usize = 10;
 
 /// The first instruction of a function: its offset in the file, the function's id, and its first byte.
@@ -55,7 +55,7 @@ struct Set {
 /// The breakpoints of a process.
 #[derive(Clone, Default)]
 pub(crate) struct Armed {
-    /// The purposes for which its code has breakpoints; none before it has executed a program.
+    /// The purposes for which the process has breakpoints; `None` before it has executed a program.
     purposes: Option<Vec<Purpose>>,
     sets: Vec<Set>,
 }
@@ -91,7 +91,7 @@ impl Armed {
 /// The search for the functions with one name.
 #[derive(Default)]
 pub(crate) struct Search {
-    /// The whole names of those that were found, by their ids.
+    /// The full names of the matching functions, by id.
     pub(crate) found: BTreeMap<u64, String>,
     pub(crate) similar: BTreeSet<String>,
 }
@@ -99,7 +99,7 @@ pub(crate) struct Search {
 /// The functions of the files that nodes have mapped.
 #[derive(Default)]
 pub(crate) struct Breakpoints {
-    /// For each file, those that coverage can watch.
+    /// For each file, the functions that coverage can watch.
     own: BTreeMap<String, Rc<[Place]>>,
     /// By file and name.
     named: BTreeMap<(String, String), Rc<[Place]>>,
@@ -120,7 +120,7 @@ fn places(file: &str, functions: &[Function]) -> io::Result<Vec<Place>> {
 }
 
 impl Breakpoints {
-    /// A file without readable symbols has no functions.
+    /// The functions of a file that coverage can watch. A file without readable symbols has none.
     fn own(&mut self, file: &str, cache: &Cache) -> Rc<[Place]> {
         let read = || places(file, &functions::own(file.as_ref())?);
         let read =
@@ -202,11 +202,11 @@ fn write(thread: Tracee, memory: &File, mapping: &Mapping<'_>, places: &[Place])
 
 /// A stop at SIGTRAP.
 pub(crate) enum Trap {
-    /// It is not at a breakpoint of the tracer.
+    /// The trap is not at one of the tracer's breakpoints.
     Foreign,
     /// The thread can go on as if it had not stopped.
     Passed,
-    /// Something waits for the function with this name, at whose beginning the thread is.
+    /// The thread is at the entry of this function, for which a halt or a triggered fault is waiting.
     Awaited(String),
 }
 

@@ -16,31 +16,31 @@ use crate::ptrace::tracee::{Tracee, rewind_to_call};
 use crate::tracer::tables::Id;
 use crate::tracer::world::World;
 
-/// Time between two looks for the request to stop.
+/// Interval at which a halted simulation polls for the request to stop.
 const LOOK: Duration = Duration::from_millis(50);
 
 /// A halt that has not happened yet.
-pub(crate) struct Halting {
+pub(crate) struct PendingHalt {
     halt: Halt,
     has_begun: bool,
 }
 
-impl Halting {
-    pub(crate) fn new(halt: Halt) -> Halting {
-        Halting { halt, has_begun: false }
+impl PendingHalt {
+    pub(crate) fn new(halt: Halt) -> PendingHalt {
+        PendingHalt { halt, has_begun: false }
     }
 
-    /// The time of the world at which it begins, if that is still to come.
+    /// The simulation time at which the halt becomes active, if that is still to come.
     pub(crate) fn begins(&self) -> Option<u64> {
         (!self.has_begun).then_some(self.halt.from.saturating_sub(WALL_START))
     }
 
-    /// The function of this node at which it halts now, if there is one.
+    /// The function at which this node should halt now, if any.
     pub(crate) fn awaited_function(&self, node: u16) -> Option<&str> {
         self.halt.function.as_deref().filter(|_| self.has_begun && node == self.halt.node)
     }
 
-    /// The result if the world ends first.
+    /// The result to report if the simulation ends before the halt.
     fn missed(&self, breakpoints: &Breakpoints) -> Halted {
         match self.halt.function.as_ref().and_then(|name| breakpoints.searches.get(name)) {
             None => Halted::NotRunning,
@@ -54,7 +54,7 @@ impl Halting {
     }
 }
 
-/// The file appears whole, because another process waits for it.
+/// Writes the result atomically, because another process is waiting for the file.
 fn write(halted: &Halted) -> io::Result<()> {
     let path = Path::new(places::RUN).join(HALTED);
     let new = path.with_extension("new");
@@ -65,8 +65,9 @@ fn write(halted: &Halted) -> io::Result<()> {
 impl World {
     /// Halts, or begins to wait for the function, if the time has come.
     pub(crate) fn halt_if_due(&mut self) -> Result<(), WorldError> {
-        let is_due =
-            |halting: &&mut Halting| halting.begins().is_some_and(|time| time <= self.clock.now);
+        let is_due = |halting: &&mut PendingHalt| {
+            halting.begins().is_some_and(|time| time <= self.clock.now)
+        };
         let Some(halting) = self.halting.as_mut().filter(is_due) else { return Ok(()) };
         halting.has_begun = true;
         let node = halting.halt.node;
@@ -82,7 +83,7 @@ impl World {
         }
     }
 
-    /// Lets go of the process of a thread, and waits until the world is asked to stop.
+    /// Detaches from the thread's process for a debugger, and waits until the simulation is asked to stop.
     pub(crate) fn hand_over(&mut self, id: Id, function: Option<String>) -> Result<(), WorldError> {
         self.halting = None;
         let thread = self.threads.get(&id).ok_or(WorldError::Lost)?;
@@ -110,7 +111,7 @@ impl World {
         Err(WorldError::Tracer("the simulation was halted".to_owned()))
     }
 
-    /// Tells why a world that ends has not halted.
+    /// Writes the reason why the simulation ended without halting.
     pub(crate) fn write_missed_halt(&self) -> io::Result<()> {
         self.halting.as_ref().map_or(Ok(()), |halting| write(&halting.missed(&self.breakpoints)))
     }

@@ -13,7 +13,7 @@ use crate::calls::Mapping;
 use crate::functions::{self, Function};
 use crate::ptrace::tracee::Tracee;
 
-/// Most frames that are looked at, and most that are named.
+/// Limits on the number of frames that are unwound, and on the number that are named.
 const FRAMES_MAX: usize = 128;
 const NAMES_MAX: usize = 16;
 
@@ -22,10 +22,10 @@ type Sections = ExplicitModuleSectionInfo<Rc<[u8]>>;
 /// A program or library.
 #[derive(Default)]
 struct Program {
-    /// By their offsets.
+    /// The functions, sorted by offset.
     functions: Vec<Function>,
     sections: Sections,
-    /// The address of its code in the file's own terms, less the offset of that code.
+    /// The virtual address of the code in the ELF file, minus its file offset.
     shift: u64,
 }
 
@@ -67,8 +67,8 @@ pub(crate) struct Stacks {
 }
 
 impl Stacks {
-    /// The stack of a stopped thread with these mappings, without the runtime of its language.
-    /// `is_at_entry` tells that it is at the first instruction of a function, which has no frame yet.
+    /// Unwinds the stack of a stopped thread, omitting frames of the language runtime. `is_at_entry` means that the
+    /// thread is at the first instruction of a function, which has no frame yet.
     pub(crate) fn of(
         &mut self,
         thread: Tracee,

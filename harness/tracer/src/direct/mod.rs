@@ -25,9 +25,9 @@ use crate::ptrace::tracee::{Tracee, set_arguments};
 use crate::tracer::tables::{Id, Next, State};
 use crate::tracer::world::{Trouble, World};
 
-/// Descriptors below this number can be allowed.
+/// Only descriptors below this number can be used without a ptrace stop.
 pub(crate) const DESCRIPTORS: usize = 1024;
-/// The calls that a stub makes at allowed descriptors.
+/// The calls that a stub makes without a ptrace stop, on descriptors that the tracer has allowed.
 const CALLS: [i64; 8] = [
     libc::SYS_pread64,
     libc::SYS_pwrite64,
@@ -43,19 +43,19 @@ const WRITES: [i64; 3] = [libc::SYS_write, libc::SYS_writev, libc::SYS_pwrite64]
 const PLAIN_CALLS: [i64; 3] = [libc::SYS_fcntl, libc::SYS_readahead, libc::SYS_fadvise64];
 /// The calls that a stub makes with a timeout of zero.
 pub(crate) const EPOLL_WAITS: [i64; 2] = [libc::SYS_epoll_wait, libc::SYS_epoll_pwait];
-/// The bit of the first argument that marks them.
+/// The bit of the first argument that marks a call as made by a stub.
 pub(crate) const MARK: u32 = 62;
 
-/// Stops at one instruction after which it is patched. Short-lived programs are not worth it.
+/// Number of ptrace stops at one instruction after which it is patched. Short-lived programs are not worth it.
 const STOPS_BEFORE_PATCH: u32 = 20;
 const PAGE: u64 = 4096;
 /// Length of a jump, and its first byte.
 const JUMP: usize = 5;
 const JMP: u8 = 0xe9;
 
-/// Room in the list of threads that wait at futexes.
+/// Capacity of the list of threads that wait at futexes.
 const WAITERS: usize = 256;
-/// Entries of that list besides addresses: its end, a woken thread, and a list that is too long.
+/// Special entries in the list of futex waiters: end of list, woken thread, and overflow.
 const END: u64 = 0;
 const WOKEN: u64 = 1;
 const TOO_MANY: u64 = u64::MAX;
@@ -87,11 +87,11 @@ pub(crate) struct Shared {
     polls_left: u64,
     /// Room for two registers.
     saved: [u64; 2],
-    /// 1 if a stub has seen that the call at which the thread stops has to wait.
+    /// 1 if a stub has found that the thread's current call would block.
     must_wait: u64,
-    /// The descriptor of the file that was written, or the greatest number.
+    /// The descriptor of the file that was written, or `u64::MAX`.
     written: u64,
-    /// The bytes that were written to it.
+    /// Number of bytes written to the file `written`.
     bytes: u64,
     allowed: [u8; DESCRIPTORS],
     /// The address of each thread that waits at a futex of the process, in the order of waking.
@@ -158,11 +158,11 @@ fn stub() -> &'static [u8] {
     unsafe { std::slice::from_raw_parts(start, end.offset_from_unsigned(start)) }
 }
 
-/// The direct calls of one process.
+/// The state of one process's direct calls, which stubs make without a ptrace stop.
 pub(crate) struct Direct {
     /// For each descriptor, a number of [`Allowed`].
     allowed: Box<[u8; DESCRIPTORS]>,
-    /// The stops at each instruction, by the address behind it.
+    /// The number of stops at each `syscall` instruction, by the address that follows it.
     stops: BTreeMap<u64, u32>,
 }
 
@@ -249,7 +249,7 @@ impl World {
         self.count_stop(id)
     }
 
-    /// Lets the process that runs next make so many calls without a stop.
+    /// Gives the process that runs next a budget of calls that need no ptrace stop.
     pub(crate) fn begin_direct(&mut self, id: Id, budget: Budget) {
         let Some(process) = self.processes.get(&id) else { return };
         let Some(shared) = self.clock.shared(process.node) else { return };
@@ -269,8 +269,7 @@ impl World {
         }
     }
 
-    /// Takes over what the stubs did for a thread of that process. Returns the number of calls that
-    /// are left.
+    /// Applies what the stubs did while a thread ran. Returns the remaining budget.
     pub(crate) fn end_direct(&mut self, thread: Id, process: Id, node: u16) -> Budget {
         let Some(shared) = self.clock.shared(node) else { return Budget::default() };
         let listed =

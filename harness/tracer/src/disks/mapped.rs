@@ -14,7 +14,7 @@ use nix::unistd::{Whence, lseek};
 
 /// All bytes of a file.
 pub(super) const WHOLE: Range<u64> = 0..u64::MAX;
-/// Most bytes that are read at once.
+/// Maximum number of bytes read at once.
 const CHUNK: u64 = 64 * PAGE;
 const ZEROS: [u8; PAGE as usize] = [0; PAGE as usize];
 

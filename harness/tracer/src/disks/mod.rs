@@ -69,7 +69,7 @@ impl Disks {
         self.disks.values().any(Disk::has_mappings_for_reading)
     }
 
-    /// Tells the disks which files were closed, and how late it is.
+    /// Tells the disks which files were closed, and the current time.
     pub(crate) fn advance(&mut self, now: u64) -> io::Result<()> {
         while let Ok((node, file)) = self.closed.1.try_recv() {
             if let Some(disk) = self.disks.get_mut(&node) {
@@ -83,7 +83,7 @@ impl Disks {
         self.disks.values_mut().try_for_each(|disk| disk.advance(now))
     }
 
-    /// Reverts what the disk of a node had not synced, if it has one.
+    /// Discards the unsynced changes on a node's disk, if the node has one.
     pub(crate) fn lose_power(
         &mut self,
         node: u16,
@@ -96,7 +96,7 @@ impl Disks {
         }
     }
 
-    /// Obeys an order about the disk of a node.
+    /// Handles a request about the disk of a node.
     pub(crate) fn answer(
         &mut self,
         node: u16,

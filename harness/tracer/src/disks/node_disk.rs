@@ -23,19 +23,19 @@ use crate::clock::SECOND;
 use crate::enclosure::memory;
 use crate::tracer::world::Trouble;
 
-/// Time between two searches for changes of mapped files, from which these get their age.
+/// Interval between scans for changes in mapped files. A change's age counts from the scan that finds it.
 const MAPPED_INTERVAL: u64 = 5 * SECOND;
 
 /// The changes that a sync makes durable.
 #[derive(Clone)]
 pub(crate) enum SyncTarget {
-    /// Those of a file or directory.
+    /// All changes of a file or directory.
     File(u64),
-    /// Those of a regular file's data, as for `fdatasync`.
+    /// Changes of a regular file's data, as for `fdatasync`.
     Data(u64),
-    /// Those in a range of a file.
+    /// Changes in a range of a file.
     Range(u64, Range<u64>),
-    /// All of the disk.
+    /// All changes on the disk.
     All,
 }
 
@@ -52,7 +52,7 @@ impl SyncTarget {
 
 /// A sync that has not ended.
 struct PendingSync {
-    /// The time of its end; the greatest number while the disk is stuck.
+    /// The time at which the sync completes; `u64::MAX` while the disk is stuck.
     due: u64,
     /// Whether a fault delays it.
     is_late: bool,
@@ -115,7 +115,7 @@ impl Disk {
         self.conditions.full
     }
 
-    /// Sets the conditions. The caller lets the threads go on that wait for a stuck disk.
+    /// Sets the conditions. The caller must wake the threads that wait for a stuck disk.
     pub(super) fn set_conditions(&mut self, conditions: DiskConditions, seed: u64) {
         self.conditions = conditions;
         self.rng = ChaCha8Rng::seed_from_u64(seed);

@@ -15,18 +15,18 @@ use nix::sys::stat::Mode;
 
 use super::{ClosedFile, Disks};
 
-/// Stands for flags that must be read again.
+/// Marker for cached flags that must be read again.
 const UNKNOWN: i32 = -1;
 
 /// A file or directory that a program has open.
 pub(crate) struct OpenFile {
-    /// A copy of the program's descriptor, which knows the place of the next write.
+    /// A duplicate of the program's descriptor, which shares its file offset.
     pub(crate) descriptor: File,
     pub(crate) is_directory: bool,
-    /// Its part on a disk that can fail.
+    /// The state for disk faults, if the file is on a disk that can fail.
     pub(crate) on_disk: Option<DiskFile>,
     flags: AtomicI32,
-    /// Whether its next sync reports that one through another descriptor has failed.
+    /// Whether the next sync must report an error, because a sync through another descriptor has failed.
     has_error: AtomicBool,
 }
 
@@ -96,7 +96,7 @@ impl OpenFile {
         self.has_error.store(true, Relaxed);
     }
 
-    /// Whether this sync must fail; the next one need not.
+    /// Whether this sync must fail. Clears the pending error.
     pub(crate) fn take_error(&self) -> bool {
         self.has_error.swap(false, Relaxed)
     }

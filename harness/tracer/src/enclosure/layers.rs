@@ -26,7 +26,7 @@ use super::patch::Patch;
 use super::{bind, memory, remount_read_only};
 use crate::api::places::{JAVA_COUNTERS, SHARED_TEMPORARY, is_of_host};
 
-/// File systems with the state of the kernel instead of files. Their folders stay empty.
+/// Pseudo file systems that expose kernel state. Their mount points stay empty.
 const WITHOUT_FILES: [&str; 12] = [
     "autofs",
     "binfmt_misc",
@@ -41,9 +41,9 @@ const WITHOUT_FILES: [&str; 12] = [
     "rpc_pipefs",
     "sysfs",
 ];
-/// Memory for the copy and its changes covers this folder, in which no user keeps files.
+/// The mount point for the memory that holds the copy of the host's files and its changes. No user keeps files here.
 const STORE: &str = "/sys";
-/// Most entries of a folder that get a mount each.
+/// Maximum number of entries of a folder that each get their own mount.
 const ENTRIES_MAX: usize = 512;
 
 /// The mount points of the machine, each with whether it has files.
@@ -69,7 +69,7 @@ impl Mounts {
         self.0.iter().filter(move |(point, _)| *point != folder && point.starts_with(folder))
     }
 
-    /// The mounts with files below a folder, but not those that are below one of these.
+    /// The outermost mounts below a folder that contain real files.
     fn outermost_below(&self, folder: &Path) -> Vec<PathBuf> {
         let mut found: Vec<PathBuf> = Vec::new();
         for (point, has_files) in self.below(folder) {
@@ -81,7 +81,7 @@ impl Mounts {
     }
 }
 
-/// A path of /proc/self/mountinfo.
+/// Unescapes a path from /proc/self/mountinfo.
 pub(crate) fn unescape(mut text: &[u8]) -> PathBuf {
     let mut path = Vec::new();
     while let Some((&first, rest)) = text.split_first() {
@@ -94,7 +94,7 @@ pub(crate) fn unescape(mut text: &[u8]) -> PathBuf {
     OsString::from_vec(path).into()
 }
 
-/// The copy.
+/// A private copy of the host's file tree, made of overlay mounts.
 pub(super) struct Layers {
     mounts: Mounts,
     /// The folders that stay empty.
@@ -111,7 +111,7 @@ pub(super) struct Layers {
 }
 
 impl Layers {
-    /// Makes the copy. The calling process must have mounts of its own.
+    /// Builds the copy. The calling process must have its own mount namespace.
     pub(super) fn build(left_out: &'static [&'static str], patch: Patch) -> io::Result<Layers> {
         let mounts = Mounts::read()?;
         memory(STORE)?;
@@ -132,7 +132,7 @@ impl Layers {
         Ok(layers)
     }
 
-    /// The place of a path in the copy.
+    /// Translates a host path to its path in the copy.
     pub(super) fn target(&self, place: &Path) -> PathBuf {
         self.root.join(place.strip_prefix("/").unwrap_or(place))
     }
@@ -150,7 +150,7 @@ impl Layers {
         Ok(copy)
     }
 
-    /// Shows a file or folder of the machine in the copy.
+    /// Makes a host file or folder visible in the copy.
     pub(super) fn cover(&mut self, place: &Path) -> io::Result<()> {
         let target = self.target(place);
         if self.patch.replaces(place) {
@@ -276,14 +276,13 @@ fn entries(folder: &Path) -> Option<Vec<PathBuf>> {
     (entries.len() <= ENTRIES_MAX).then_some(entries)
 }
 
-/// Whether a program of the machine has left this behind where the same program in the world would
-/// stumble over it.
+/// Whether a host program left this entry behind where it would disturb the same program in the simulation.
 fn is_leftover(entry: &fs::DirEntry) -> bool {
     entry.path().as_os_str().as_bytes().starts_with(JAVA_COUNTERS.as_bytes())
         || entry.file_type().is_ok_and(|kind| kind.is_socket())
 }
 
-/// Gives a folder of the copy the rights that this user has for the folder of the machine.
+/// Gives a folder in the copy the permissions that this user has on the host's folder.
 pub(super) fn imitate(folder: &Path, copy: &Path) -> io::Result<()> {
     let metadata = fs::metadata(folder)?;
     let mut mode = metadata.mode();
@@ -319,7 +318,7 @@ fn prepare_temporary(folder: &Path, upper: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// A character device with the number 0 hides a name in an overlay.
+/// Hides a name in an overlay by creating a whiteout: a character device with the number 0.
 pub(super) fn hide(name: &Path) -> io::Result<()> {
     Ok(mknod(name, SFlag::S_IFCHR, Mode::empty(), 0)?)
 }

@@ -11,7 +11,7 @@ use nix::mount::{MsFlags, mount};
 use super::{bind, memory, remount_read_only};
 use crate::api::places::{FIRST_PROGRAM, NAME_FILES, ROOT, address, host_name, own_hosts};
 
-/// The devices of the machine that a world has too. The tracer answers reads of the random ones.
+/// The host devices that also exist in a simulation. The tracer answers reads of the random ones.
 const DEVICES: [&str; 6] = ["null", "zero", "full", "random", "urandom", "tty"];
 const LINKS: [(&str, &str); 5] = [
     ("fd", "/proc/self/fd"),
@@ -21,9 +21,9 @@ const LINKS: [(&str, &str); 5] = [
     ("ptmx", "pts/ptmx"),
 ];
 
-/// No name server is asked, except by resolvers that ignore this file.
+/// Content of nsswitch.conf. No name server is asked, except by resolvers that ignore this file.
 const NAME_SERVICES: &str = "passwd: files\ngroup: files\nhosts: files\n";
-/// The name server of those resolvers. Nothing listens there.
+/// Content of resolv.conf, for resolvers that ignore nsswitch.conf. Nothing listens at this address.
 const NAME_SERVER: &str = "nameserver 127.0.0.1\noptions timeout:1 attempts:1\n";
 
 /// The level, type and size of each cache of a processor. The last one is shared.
@@ -34,7 +34,7 @@ const CACHES: [(u8, &str, &str); 4] = [
     (3, "Unified", "16384K"),
 ];
 
-/// Makes the /dev of a world, while that of the machine can still be reached.
+/// Creates the simulation's /dev, while the host's is still reachable.
 pub(super) fn make_devices(folder: &Path) -> io::Result<()> {
     memory(folder)?;
     for name in DEVICES {
@@ -95,7 +95,7 @@ pub(crate) fn processor_list(processors: usize) -> String {
     if processors > 1 { format!("0-{}", processors - 1) } else { "0".to_owned() }
 }
 
-/// The same processors as bits, in groups of 32: `f`.
+/// A range of processors as a hexadecimal bit mask in groups of 32, such as `f`.
 pub(crate) fn processor_mask(first: usize, count: usize) -> String {
     let group = |group: usize| {
         let bits = (0..32).filter(|bit| (first..first + count).contains(&(group * 32 + bit)));

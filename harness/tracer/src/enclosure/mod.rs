@@ -49,7 +49,7 @@ use crate::record::snapshot::own_user;
 const SETTINGS: [&str; 5] =
     ["/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"];
 
-/// The parts of the machine that the tracer keeps open.
+/// The simulation's namespaces and mounts, with the host resources that the tracer keeps open.
 pub(crate) struct Enclosure {
     /// The /proc in which the traced threads have the ids that the tracer knows.
     pub(crate) proc: File,
@@ -57,7 +57,7 @@ pub(crate) struct Enclosure {
     nodes: OwnedFd,
     /// The devices on which files come from the machine.
     host_devices: BTreeSet<u64>,
-    /// Places of the machine that could not get a layer for writes.
+    /// Host paths that could not get a writable overlay.
     pub(crate) read_only: Vec<PathBuf>,
     /// The first process of the pid namespace. All others end with it.
     _keeper: OwnedFd,
@@ -124,7 +124,7 @@ pub(crate) fn enter(
     Ok(Enclosure { proc, nodes: nodes.into(), host_devices, read_only, _keeper: keeper })
 }
 
-/// Gives this process mounts of its own, and these further namespaces. An ordinary user gets the given ids there.
+/// Moves this process into a new mount namespace, and those in `flags`. An unprivileged user gets the given ids there.
 fn separate(mut flags: CloneFlags, (user, group): (u32, u32)) -> Result<(), WorldError> {
     let failed = |what: &'static str| move |source| WorldError::Enclosure { what, source };
     let (uid, gid) = (getuid(), getgid());
@@ -143,7 +143,7 @@ fn separate(mut flags: CloneFlags, (user, group): (u32, u32)) -> Result<(), Worl
     mounted(None, "/", MsFlags::MS_REC | MsFlags::MS_PRIVATE).map_err(failed("separate the mounts"))
 }
 
-/// Unlike pivot_root(2), this also works on a machine that runs from its initial RAM disk.
+/// Changes the root folder. Unlike pivot_root(2), this also works on a host that runs from its initial RAM disk.
 fn change_root(root: &Path) -> io::Result<()> {
     std::env::set_current_dir(root)?;
     mounted(Some("."), "/", MsFlags::MS_MOVE)?;
@@ -210,7 +210,7 @@ impl Enclosure {
     }
 }
 
-/// Copies the files in a folder, and in folders below it if `all` is set or they are its own.
+/// Copies a folder's files, recursively if `all` is set. Otherwise it descends only into the nodes' own folders.
 fn copy(from: &Path, to: &Path, all: bool) -> io::Result<()> {
     for entry in fs::read_dir(from)? {
         let entry = entry?;
@@ -274,7 +274,7 @@ pub(crate) fn memory(target: impl AsRef<Path>) -> io::Result<()> {
     Ok(mount(Some("tmpfs"), target.as_ref(), Some("tmpfs"), flags, Some("mode=755"))?)
 }
 
-/// Starts the first process of the pid namespace, which mounts what belongs to it.
+/// Starts the init process of the pid namespace, which makes that namespace's mounts.
 fn keep_processes() -> io::Result<OwnedFd> {
     let (answer, answers) = pipe()?;
     let (waits, holds) = pipe()?;

@@ -23,7 +23,7 @@ use crate::OwnTmp;
 pub(crate) const TMP: &str = "/tmp";
 const SHM: &str = "/dev/shm";
 
-/// The machine of a node, from its first start until it loses power.
+/// A node's private /tmp, /dev/shm and IPC namespace, from its first start until it loses power.
 #[derive(Debug)]
 pub(crate) struct NodeMachine {
     pub(crate) tmp: Option<OwnTmp>,
@@ -32,7 +32,7 @@ pub(crate) struct NodeMachine {
 }
 
 impl NodeMachine {
-    /// The tracer has no IPC objects, so it stays in the new namespace.
+    /// Creates the node's /dev/shm and IPC namespace. The tracer has no IPC objects, so it stays in that namespace.
     pub(crate) fn new(enclosure: &Enclosure, node: u16) -> io::Result<NodeMachine> {
         let shm = Path::new(SHM).join(format!("n{node}"));
         fs::create_dir_all(&shm)?;
@@ -42,7 +42,7 @@ impl NodeMachine {
         Ok(NodeMachine { tmp: None, shm, ipc })
     }
 
-    /// Moves this process onto the machine. It may change its current folder.
+    /// Moves this process into the node's namespaces. This may change its current folder.
     pub(crate) fn enter(&self) -> io::Result<()> {
         setns(&self.ipc, CloneFlags::CLONE_NEWIPC)?;
         unshare(CloneFlags::CLONE_NEWNS)?;

@@ -1,5 +1,5 @@
-//! The changes that make a copy of this machine look like a snapshot. Files that the snapshot does not know
-//! stay as they are, because a smaller run or another future may need them.
+//! The changes that make a copy of the host's files match a snapshot. Files that are not in the snapshot stay as they
+//! are, because a shrunk run or another branch may need them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Permissions};
@@ -27,7 +27,7 @@ pub(super) struct Patch {
 }
 
 impl Patch {
-    /// The `needed` paths stay reachable.
+    /// Computes the patch for a snapshot. The `needed` paths stay reachable.
     pub(super) fn new(
         snapshot: &Snapshot,
         contents: &Path,
@@ -91,7 +91,7 @@ impl Patch {
         self.entries.contains_key(place)
     }
 
-    /// Whether nothing of the machine shows at this place.
+    /// Whether the patch completely hides the host's files at this path.
     pub(super) fn replaces(&self, place: &Path) -> bool {
         place.ancestors().any(|place| matches!(self.entries.get(place), Some(Some(_))))
     }
@@ -112,7 +112,7 @@ impl Patch {
         self.below(folder).map(|(path, _)| path).filter(|path| is_closed(path)).cloned().collect()
     }
 
-    /// Makes a place that the patch [replaces](Patch::replaces).
+    /// Creates a path that the patch [replaces](Patch::replaces).
     pub(super) fn replace(&self, place: &Path, target: &Path) -> io::Result<()> {
         match self.entries.get(place).and_then(Option::as_ref) {
             None | Some(Entry::Missing) => Ok(()),

@@ -10,10 +10,10 @@ use super::layers::Layers;
 use crate::api::fixed_places::{FixedPlaces, PROGRAM, PROJECT, project_folders};
 use crate::api::places::is_of_host;
 
-/// Most entries of a folder above the project that get a link.
+/// Maximum number of entries that get a link in each folder above the project.
 const LINKS_MAX: usize = 20_000;
 
-/// Mounts them from the private copy of the machine, so that writes still go to memory.
+/// Mounts the project and the first program from the private copy of the host, so that writes still go to memory.
 pub(super) fn show(places: &FixedPlaces, layers: &mut Layers) -> io::Result<()> {
     if let Some(program) = &places.program {
         let fixed = layers.target(PROGRAM.as_ref());

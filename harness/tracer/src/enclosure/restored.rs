@@ -12,7 +12,7 @@ use super::patch::Patch;
 use super::{bind, change_root, memory, separate};
 use crate::record::snapshot::Snapshot;
 
-/// A project may lie there, although the folder is below /dev.
+/// A project may be in this folder, although it is below /dev.
 const SHM: &str = "/dev/shm";
 /// The file from which the tracers in the copy learn which writes must fail.
 const REFUSED_WRITES: &str = "/sys/refused-writes.json";
@@ -55,7 +55,7 @@ pub fn restore(
     Ok(Some(machine))
 }
 
-/// Empty unless this process sees restored files.
+/// The errno for each write that must fail. Empty unless this process sees restored files.
 pub(crate) fn refused_writes() -> BTreeMap<PathBuf, i32> {
     serde_json::from_slice(&fs::read(REFUSED_WRITES).unwrap_or_default()).unwrap_or_default()
 }

@@ -19,7 +19,7 @@ use nix::sys::stat::Mode;
 use crate::api::fixed_places::joined;
 use crate::enclosure::{Enclosure, unescape};
 
-/// Most symbolic links in a row that the kernel follows.
+/// Maximum number of nested symbolic links that the kernel follows.
 const LINKS_MAX: usize = 40;
 const FOLDER: OFlag = OFlag::O_PATH.union(OFlag::O_DIRECTORY).union(OFlag::O_CLOEXEC);
 
@@ -27,18 +27,18 @@ const FOLDER: OFlag = OFlag::O_PATH.union(OFlag::O_DIRECTORY).union(OFlag::O_CLO
 #[derive(Debug)]
 pub(crate) struct Root {
     folder: File,
-    /// The beginning of the targets of its links in /proc, as the tracer reads them.
+    /// The prefix of the targets of the process's links in /proc, as the tracer reads them.
     prefix: PathBuf,
     /// Its mount points, each with the tracer's path of the same folder, if there is one.
     mounts: Vec<(PathBuf, Option<PathBuf>)>,
-    /// They cannot be found any more once the process has ended.
+    /// The devices that only this root has mounted. Cached, because they cannot be found once the process has exited.
     own_devices: Vec<u64>,
 }
 
 /// A line of mountinfo in proc(5).
 struct Mount<'a> {
     device: &'a [u8],
-    /// The folder of the file system that is shown at the point.
+    /// The folder of the file system that appears at the mount point.
     shown: PathBuf,
     point: PathBuf,
 }
@@ -114,7 +114,7 @@ impl Root {
         Ok(Some(Root { folder, prefix, mounts: matched(&its_table, &own_table), own_devices }))
     }
 
-    /// The file systems that the tracer has not mounted too, such as its image and its /dev.
+    /// The devices that are mounted in this root but not in the tracer's, such as the process's image and its /dev.
     pub(crate) fn own_devices(&self) -> &[u64] {
         &self.own_devices
     }
@@ -126,7 +126,7 @@ impl Root {
             .map_or_else(|_| target.to_owned(), |below| joined("/".as_ref(), below))
     }
 
-    /// The same path without symbolic links before its last name; none if its folder is missing.
+    /// Resolves the symbolic links before a path's last name; `None` if its folder is missing.
     fn resolve(&self, enclosure: &Enclosure, path: &Path) -> Option<PathBuf> {
         let how = OpenHow::new().flags(FOLDER).resolve(ResolveFlag::RESOLVE_IN_ROOT);
         // The kernel asks for another attempt if a mount or a rename anywhere on the machine came between.

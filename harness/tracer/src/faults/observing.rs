@@ -10,9 +10,9 @@ use crate::tracer::files::Key;
 use crate::tracer::tables::Id;
 use crate::tracer::world::World;
 
-/// Most calls, and most other events, that are recorded.
+/// Maximum number of recorded calls, and separately of other recorded events.
 const RECORDS_MAX: usize = 500_000;
-/// Most bytes of a log line that are looked at.
+/// Maximum number of bytes of a log line that are inspected.
 const LINE_MAX: usize = 4_000;
 
 /// The records of a world. Their times are those of the world until [`World::observed`].
@@ -72,8 +72,8 @@ impl Observing {
 }
 
 impl World {
-    /// Whether events of this kind matter now. Writes to sockets need a stop each, so only
-    /// triggered faults ask for them.
+    /// Whether events of this kind are needed now. Each write to a socket costs a ptrace stop, so only triggered faults
+    /// ask for those.
     pub(crate) fn heeds(&self, is_wanted: impl Fn(Kind) -> bool) -> bool {
         self.observing.wanted.is_some() && (is_wanted(Kind::Log) || is_wanted(Kind::Sync))
             || self.triggered_faults.awaits(self.clock.now, is_wanted)

@@ -27,7 +27,7 @@ pub(crate) struct Occurrence {
 
 enum Stage {
     Waiting,
-    /// Its event has begun. With a thread, it follows the current call of that thread.
+    /// The triggering event has begun. If a thread is given, the fault fires after that thread's current call.
     Due(Occurrence, Option<Id>),
     Over,
 }
@@ -116,7 +116,7 @@ impl TriggeredFaults {
         }
     }
 
-    /// Lets the events of a triggered fault count that was held back.
+    /// Arms a triggered fault that was held back, so that its events count from now on.
     pub(crate) fn arm(&mut self, index: usize, same: Option<u16>) {
         if let Some(pending) = self.pending.get_mut(index) {
             pending.is_held = false;
@@ -124,14 +124,15 @@ impl TriggeredFaults {
         }
     }
 
-    /// Moves the start of the triggered faults that are held back.
+    /// Delays the start of the triggered faults that are not armed yet.
     pub(crate) fn postpone(&mut self, delay: std::time::Duration) {
         for pending in self.pending.iter_mut().filter(|pending| pending.is_held) {
             pending.from = pending.from.saturating_add(delay.as_nanos() as u64);
         }
     }
 
-    /// Notes that the first program kills a node. It has to start it again, and no pause outlasts that.
+    /// Notes that the first program kills a node. The first program must then restart it, and any pause of the node
+    /// ends.
     pub(crate) fn take_over(&mut self, node: u16) {
         self.down.remove(&node);
         self.paused.values_mut().for_each(|nodes| nodes.retain(|paused| *paused != node));
@@ -161,8 +162,7 @@ impl TriggeredFaults {
         })
     }
 
-    /// Counts an event for the first triggered fault that it fits. Returns that fault if its number
-    /// is reached.
+    /// Counts an event for the first triggered fault that it matches. Returns that fault if it should fire now.
     pub(crate) fn count(&mut self, now: u64, event: &Occurrence) -> Option<usize> {
         let index = self.pending.iter().position(|pending| {
             let trigger = &pending.fault.trigger;
@@ -186,7 +186,7 @@ impl TriggeredFaults {
         self.pending[index].fault.trigger.is_after
     }
 
-    /// Lets a triggered fault follow the current call of a thread.
+    /// Schedules a triggered fault to fire after the current call of a thread.
     pub(crate) fn follow(&mut self, index: usize, id: Id) {
         if let Stage::Due(_, thread) = &mut self.pending[index].stage {
             *thread = Some(id);
@@ -327,7 +327,7 @@ impl World {
         own.map(|(node, _)| *node).collect()
     }
 
-    /// Gives up the triggered faults whose event has not come, and tells the first program of them.
+    /// Cancels the triggered faults whose event has not occurred, and reports them to the first program.
     pub(crate) fn end_triggered_faults(&mut self) {
         for index in 0..self.triggered_faults.pending.len() {
             self.give_up_triggered_fault(index, None);
@@ -336,7 +336,7 @@ impl World {
         self.threads.wake_where(|wait| matches!(wait, Wait::TriggeredFault));
     }
 
-    /// Gives up a triggered fault, and reports that. False if it was over already.
+    /// Cancels a triggered fault, and reports that. Returns false if it was over already.
     pub(crate) fn give_up_triggered_fault(&mut self, index: usize, reason: Option<String>) -> bool {
         let Some(pending) = self.triggered_faults.pending.get_mut(index) else { return false };
         let trigger = &pending.fault.trigger;

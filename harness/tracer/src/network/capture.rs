@@ -19,10 +19,10 @@ use crate::tracer::tables::Id;
 
 /// The header of a pcap file: times in nanoseconds, version 2.4, and packets that begin with IP.
 const HEADER: [u32; 6] = [0xa1b2_3c4d, 0x0004_0002, 0, 0, 1 << 16, 101];
-/// Most bytes of the file, and most messages.
+/// Limits on the size of the capture file and on the number of messages.
 const BYTES_MAX: usize = 512 << 20;
 const MESSAGES_MAX: usize = 1_000_000;
-/// Most data in one packet.
+/// Maximum payload of one packet, in bytes.
 const SEGMENT_MAX: usize = 60_000;
 const TIME_TO_LIVE: u8 = 64;
 
@@ -32,7 +32,7 @@ struct Sender {
     node: u16,
     port: u16,
     sequence: u32,
-    /// The positions of its messages that have not arrived.
+    /// The indices of this end's messages that are still in flight.
     under_way: VecDeque<usize>,
 }
 

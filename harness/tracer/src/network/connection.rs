@@ -8,13 +8,13 @@ use nix::errno::Errno;
 
 use super::unix;
 
-/// Most bytes under way in one direction; beyond them the sender has to wait.
+/// Maximum number of bytes in flight in one direction; beyond that the sender has to wait.
 const WINDOW: usize = 256 << 10;
 
 /// Kernel memory that may stay in use after the tracer has read the data. A socket with up to 52 KiB
 /// is still writable.
 const PEEKED_MAX: usize = 48 << 10;
-/// Most kernel memory for one write, besides twice its data.
+/// Maximum kernel memory that one write takes, besides twice the size of its data.
 const WRITE_OVERHEAD: usize = 1280;
 
 /// One end of a connection.
@@ -34,13 +34,13 @@ impl Side {
     }
 }
 
-/// A part of what a program sent.
+/// A unit of a TCP stream: data, a close or a reset.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Part {
     Data(Vec<u8>),
-    /// It closed its end, or will not send any more.
+    /// The sender closed its end, or will send nothing more (FIN).
     End,
-    /// It has no such connection any more.
+    /// The sender no longer has this connection (RST).
     Reset,
 }
 
@@ -61,9 +61,9 @@ pub(super) struct End {
     pub(super) socket: u64,
     /// The tracer's end of that socket; none if the node has forgotten the connection.
     pub(super) file: Option<OwnedFd>,
-    /// Bytes that were read, and are still in that socket.
+    /// Bytes that the tracer has peeked at, and that are still in the socket.
     peeked: usize,
-    /// The kernel memory that they take at most.
+    /// Upper bound on the kernel memory that the `peeked` bytes take.
     peeked_cost: usize,
     segments: VecDeque<(u64, Part)>,
     bytes: usize,
@@ -75,13 +75,13 @@ pub(super) struct End {
     delivered: usize,
     /// Whether the program will send nothing more.
     pub(super) is_finished: bool,
-    /// Whether the other end has told that it will send nothing more.
+    /// Whether this end has received the other end's FIN.
     pub(super) has_heard_end: bool,
     /// Whether it has answered with a reset.
     pub(super) has_reset: bool,
-    /// The time at which it last heard of the other end.
+    /// The time at which this end last received something from the other.
     pub(super) heard: u64,
-    /// Keepalive probes without an answer, and the time of the next look at them.
+    /// Number of unanswered keepalive probes, and the time of the next check.
     pub(super) keepalive: (u64, Option<u64>),
 }
 
@@ -161,7 +161,7 @@ impl End {
         self.segments.front().map(|(due, _)| *due)
     }
 
-    /// Sends the next segment again later.
+    /// Postpones the next segment until `due`, as a retransmission.
     pub(super) fn postpone(&mut self, due: u64) {
         self.last = self.last.max(due);
         if let Some((first, _)) = self.segments.front_mut() {

@@ -9,23 +9,23 @@ use libc::{EACCES, ECONNREFUSED, EDESTADDRREQ, EINVAL, EMSGSIZE, ENETUNREACH, SO
 use super::control::{Control, Header};
 use super::{Event, Network, Protocol, Socket, addresses, error, unix};
 
-/// Largest datagrams.
+/// Maximum sizes of a datagram.
 const SIZE_MAX_V4: usize = 65_507;
 const SIZE_MAX_V6: usize = 65_527;
-/// Bytes that a socket keeps by default (`net.core.rmem_default`), and at most.
+/// Default size of a socket's receive buffer (`net.core.rmem_default`), and its maximum.
 const BUFFER: (u64, u64) = (212_992, 8 << 20);
 /// Bytes that Linux counts for a datagram besides its data.
 const OVERHEAD: usize = 768;
-/// Most datagrams under way in the whole world.
+/// Maximum number of datagrams in flight in the whole simulation.
 const UNDER_WAY_MAX: usize = 10_000;
 
-/// A datagram under way.
+/// A datagram in flight.
 #[derive(Debug, Clone)]
 pub(super) struct Packet {
     route: (u16, u16),
     from: SocketAddr,
     to: SocketAddr,
-    /// None for the answer that nobody listens at `from`.
+    /// The payload and header; `None` for a "port unreachable" reply from `from`.
     data: Option<(Vec<u8>, Header)>,
 }
 
@@ -44,7 +44,7 @@ impl Socket {
         self.received.front()
     }
 
-    /// Removes that datagram. `file` is the Unix socket.
+    /// Removes the oldest datagram. `file` is the Unix socket.
     pub(crate) fn drop_datagram(&mut self, file: BorrowedFd<'_>) {
         self.received.pop_front();
         if self.received.is_empty() && self.error == 0 {
@@ -63,7 +63,7 @@ impl Socket {
         unix::make_readable(self.name.as_deref().unwrap_or_default())
     }
 
-    /// The node that gets what it sends to an address; none for a broadcast.
+    /// The node that receives what this socket sends to an address; `None` for a broadcast.
     fn target(&self, to: SocketAddr) -> io::Result<Option<u16>> {
         match addresses::node_at(self.node, to.ip()) {
             _ if to.is_ipv4() && self.is_v6_only() => error(ENETUNREACH),

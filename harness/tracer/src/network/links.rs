@@ -1,4 +1,4 @@
-//! The links between the nodes: what they carry, and how long it takes.
+//! The links between the nodes: which packets they deliver, and with what delay.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use crate::requests::{
 const LATENCY: std::ops::Range<u64> = 200_000..500_000;
 /// Latency within a node.
 const LATENCY_WITHIN: u64 = 20_000;
-/// Time after which a lost segment is sent again; twice as long after each attempt.
+/// Retransmission timeout of a lost segment; it doubles after each attempt.
 const SEND_AGAIN: u64 = SECOND / 5;
 const SEND_AGAIN_MAX: u64 = 120 * SECOND;
 /// Time for which a reordered packet is held back.
@@ -22,19 +22,19 @@ const HELD_BACK: u64 = SECOND / 50;
 /// Longest time that a datagram waits for the bandwidth of a link.
 const QUEUE: u64 = SECOND;
 
-/// The time after which a segment is sent again that was lost after so many earlier attempts.
+/// The retransmission timeout of a segment, given the number of earlier attempts.
 pub(super) fn resend_delay(attempts: u32) -> u64 {
     (SEND_AGAIN << attempts.min(16)).min(SEND_AGAIN_MAX)
 }
 
 /// A link with conditions.
 #[derive(Debug, Clone, Copy)]
-struct Shaped {
+struct ShapedLink {
     conditions: LinkConditions,
     faults: PacketFaults,
-    /// Connections that were opened before this time are not carried.
+    /// The link drops the segments of connections that were opened before this time.
     knows_since: u64,
-    /// Until when its bandwidth is used up.
+    /// The time until which the link's bandwidth is used up.
     busy: u64,
 }
 
@@ -53,11 +53,11 @@ pub(crate) struct Links {
     cuts: BTreeSet<Link>,
     /// The cuts of each triggered fault. Probes do not see them, because they check other faults.
     pub(crate) triggered_cuts: BTreeMap<usize, BTreeSet<Link>>,
-    /// The links whose data waits for its release.
+    /// The links whose data is held back until they are released.
     pub(super) held: BTreeSet<Link>,
     /// Nodes without power.
     pub(super) off: BTreeSet<u16>,
-    shaped: BTreeMap<u32, Shaped>,
+    shaped: BTreeMap<u32, ShapedLink>,
     pub(crate) counters: Counters,
     pub(crate) packets: PacketCounters,
     /// The messages of each node, and their bytes.
@@ -88,7 +88,7 @@ impl Links {
             let before = self.shaped.get(&key).filter(|before| before.faults.forgets_connections);
             let forgot = before.map_or(now, |before| before.knows_since);
             let knows_since = if faults.forgets_connections { forgot } else { 0 };
-            (key, Shaped { conditions, faults, knows_since, busy: 0 })
+            (key, ShapedLink { conditions, faults, knows_since, busy: 0 })
         });
         self.shaped = shaped.collect();
     }
@@ -117,7 +117,7 @@ impl Links {
             return LATENCY_WITHIN;
         }
         let usual = self.random.random_range(LATENCY);
-        let Some(Shaped { conditions, .. }) = self.shaped.get(&link_key(link)) else {
+        let Some(ShapedLink { conditions, .. }) = self.shaped.get(&link_key(link)) else {
             return usual;
         };
         let jitter = self.random.random_range(0..=2 * conditions.jitter);
@@ -162,8 +162,8 @@ impl Links {
         }
     }
 
-    /// The same for a packet of a program, which is counted. Returns its arrival, and whether it
-    /// arrives twice.
+    /// Like `fate`, but for a program's packet, which is counted. Returns its arrival time, and whether it arrives
+    /// twice.
     fn counted_fate(&mut self, now: u64, link: Link, size: usize) -> Option<(u64, bool)> {
         self.counters.shaped += u64::from(self.shaped.contains_key(&link_key(link)));
         match self.fate(now, link, size) {
@@ -178,8 +178,7 @@ impl Links {
         None
     }
 
-    /// The time at which a segment that is sent now arrives, with its repetitions. None if the link
-    /// answers it with resets.
+    /// The arrival time of a segment sent now, including retransmissions. `None` if the link answers it with resets.
     pub(super) fn segment(&mut self, now: u64, link: Link, size: usize) -> Option<u64> {
         self.count_message(link, size);
         let resets = self.shaped.get(&link_key(link)).map_or(0.0, |shaped| shaped.faults.resets);

@@ -35,7 +35,7 @@ use datagrams::Packet;
 use links::Links;
 pub(crate) use sockets::{Protocol, Socket, key_of};
 
-/// Something that happens at a time.
+/// A scheduled network event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Event {
     /// A connection is opened, or one of its segments arrives or is sent again.
@@ -64,26 +64,26 @@ pub(crate) struct Network {
     valid_options: options::ValidOptions,
     /// The sockets that are bound to each port of a node, oldest first. Some may have been closed.
     bound: BTreeMap<(Protocol, u16, u16), Vec<u64>>,
-    /// Next port of each node that is chosen for a program.
+    /// The next ephemeral port of each node.
     ports: BTreeMap<u16, u16>,
     connections: BTreeMap<Id, Connection>,
     packets: BTreeMap<u64, Packet>,
-    /// Source of the numbers of connections, packets and names.
+    /// Counter for the ids of connections, packets and socket names.
     serial: u64,
-    /// Reports data at the tracer's ends.
+    /// Reports when the tracer's ends of the sockets become readable.
     watcher: Epoll,
-    /// Most system calls since the last look at the watcher; none if no thread has run.
+    /// Upper bound on the system calls made since `watcher` was last polled; `None` if no thread has run.
     calls: Option<usize>,
     /// The socket at which programs' sockets are connected to the tracer.
     gate: OwnedFd,
     agenda: BTreeSet<(u64, Event)>,
     /// Arrivals on links that are held.
     overdue: BTreeSet<Event>,
-    /// Connections with data for which the receiver had no room.
+    /// Connections with data that did not fit into the receiver's buffer.
     full: BTreeSet<Id>,
     /// Nodes on which a connection got an error.
     nodes_with_errors: BTreeSet<u16>,
-    /// Room for one segment.
+    /// Buffer for one segment.
     buffer: Vec<u8>,
 }
 
@@ -148,13 +148,13 @@ impl Network {
         self.agenda.first().map(|(time, _)| *time)
     }
 
-    /// Tells that a thread has run, and has written at most so many times.
+    /// Notes that a thread has run, and has made at most `calls` writes.
     pub(crate) fn note_calls(&mut self, calls: usize) {
         self.calls = Some(calls.saturating_add(self.calls.unwrap_or(0)));
     }
 
-    /// Takes over what programs have sent, and carries what is due. Returns false if no socket can
-    /// have changed since the last time.
+    /// Collects what programs have sent, and delivers what is due. Returns false if no socket can have changed since
+    /// the last call.
     pub(crate) fn carry(&mut self, now: u64) -> io::Result<bool> {
         let has_changed = self.calls.is_some() || self.next_event().is_some_and(|time| time <= now);
         if self.calls.is_some() {

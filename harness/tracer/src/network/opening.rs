@@ -14,9 +14,9 @@ use super::{Event, Network, Protocol, Socket, addresses, error, key_of, unix};
 use crate::clock::SECOND;
 use crate::tracer::tables::Id;
 
-/// Repetitions of the attempt to open a connection, at intervals that double.
+/// Number of retries when opening a connection, with exponential backoff.
 const REPETITIONS: u32 = 6;
-/// Bytes that keep a socket from being writable until its connection is open.
+/// Filler that keeps a socket from being writable until its connection is open.
 static STUFFING: [u8; 64 << 10] = [0; 64 << 10];
 /// Marks the key of a socket that no program has accepted yet; the rest is its connection.
 const UNACCEPTED: u64 = 1 << 63;
@@ -135,7 +135,7 @@ impl Network {
         Ok(())
     }
 
-    /// Gives up. The client's socket becomes readable and writable, and has an error.
+    /// Fails an attempt to connect. The client's socket becomes readable and writable, and has an error.
     fn fail(&mut self, id: Id, errno: i32) -> io::Result<()> {
         let Some(connection) = self.connections.remove(&id) else { return Ok(()) };
         let client = &connection.ends[Side::Client as usize];

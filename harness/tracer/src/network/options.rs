@@ -21,10 +21,10 @@ const LISTEN: u8 = 10;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Options(Vec<(i32, i32, Vec<u8>)>);
 
-/// Most entries of [`ValidOptions`].
+/// Maximum number of entries in [`ValidOptions`].
 const VALID_MAX: usize = 64;
 
-/// The settings that the kernel has accepted. Programs repeat a few for each connection.
+/// Cache of the options that the kernel has accepted. Programs set the same few for each connection.
 #[derive(Default)]
 pub(super) struct ValidOptions(Vec<Setting>);
 
@@ -79,7 +79,7 @@ impl Options {
         })
     }
 
-    /// Gives the timeouts of calls to the Unix socket, where the tracer looks for those of all sockets.
+    /// Copies the send and receive timeouts to the Unix socket, where the tracer reads them for all kinds of socket.
     pub(super) fn pass_timeouts(&self, file: BorrowedFd<'_>) -> io::Result<()> {
         for name in [SO_RCVTIMEO, SO_SNDTIMEO] {
             if let Some(value) = self.value(SOL_SOCKET, name) {

@@ -17,11 +17,11 @@ use crate::clock::SECOND;
 use crate::requests::{LinkConditions, PacketFaults};
 use crate::tracer::tables::Id;
 
-/// Time after which Linux gives up a segment by default (`tcp_retries2`).
+/// Time after which Linux stops retransmitting a segment by default (`tcp_retries2`).
 const GIVE_UP: u64 = 924 * SECOND;
 /// Longest time after the end of a loss until a lost segment is sent again.
 const AFTER_LOSS_MAX: u64 = 3 * SECOND;
-/// Most sockets whose data is taken over with one call.
+/// Maximum number of sockets whose data is collected with one call.
 const BATCH: usize = 64;
 
 /// The events that the watcher reports for one end of a connection.
@@ -33,8 +33,8 @@ pub(super) fn interest(id: Id, side: Side) -> EpollEvent {
 }
 
 impl Network {
-    /// Replaces the conditions of all links. The repetitions of a segment were drawn when it was sent, as
-    /// if the loss would last, so they are cut short on a link that is healthy now.
+    /// Replaces the conditions of all links. A segment's retransmissions were drawn when it was sent, as if the loss
+    /// would last, so they are cut short on a link that is healthy now.
     pub(crate) fn shape(&mut self, now: u64, links: BTreeMap<u32, (LinkConditions, PacketFaults)>) {
         self.links.shape(now, links);
         let latest = now + AFTER_LOSS_MAX;
@@ -49,7 +49,7 @@ impl Network {
         }
     }
 
-    /// Takes over what programs have sent.
+    /// Collects the data that programs have sent.
     pub(super) fn collect(&mut self, now: u64) -> io::Result<()> {
         let writes = self.calls.take().unwrap_or(0);
         loop {
@@ -186,7 +186,7 @@ impl Network {
         self.sockets.get(&key).map(|socket| &socket.options)
     }
 
-    /// Sends a segment again later that the link does not carry, or gives up.
+    /// Schedules the retransmission of a segment that the link dropped, or gives up.
     fn hold(&mut self, now: u64, id: Id, from: Side) {
         let timeout = self.options(id, from).and_then(Options::user_timeout).unwrap_or(GIVE_UP);
         let Some(connection) = self.connections.get_mut(&id) else { return };
@@ -232,7 +232,7 @@ impl Network {
         }
     }
 
-    /// Plans the next look at the keepalive probes of one end, after a change of its options.
+    /// Schedules the next keepalive check of one end, after a change of its options.
     pub(super) fn plan_keepalive(&mut self, now: u64, id: Id, side: Side) {
         let idle = self.options(id, side).and_then(Options::keepalive).map(|probes| probes.idle);
         let Some(connection) = self.connections.get_mut(&id).filter(|open| open.opening.is_none())
@@ -293,8 +293,8 @@ impl Network {
         self.move_keepalive(id, side, Some(next));
     }
 
-    /// Lets a node forget its connections without a word. Segments that it has sent still arrive,
-    /// unless they have to be sent again.
+    /// Drops a node's connections without notifying its peers. Segments that it has sent still arrive, unless they need
+    /// a retransmission.
     pub(crate) fn power_off(&mut self, now: u64, node: u16) -> io::Result<()> {
         // The turn of the caller is not over, so its calls were not counted yet.
         self.note_calls(usize::MAX);

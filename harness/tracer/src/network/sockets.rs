@@ -17,7 +17,7 @@ use super::{Datagram, Network, addresses, error, unix};
 use crate::record::log::hash;
 use crate::tracer::tables::Id;
 
-/// The ports that are chosen for programs, as in Linux.
+/// The range of ephemeral ports, as in Linux.
 const CHOSEN_PORTS: std::ops::RangeInclusive<u16> = 32_768..=60_999;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,7 +45,7 @@ pub(crate) struct Socket {
     /// The name of its Unix socket, once it is bound.
     pub(super) name: Option<String>,
     pub(crate) is_listening: bool,
-    /// Whether connect(2) has not told its outcome yet.
+    /// Whether connect(2) has not reported its outcome yet.
     pub(super) is_connecting: bool,
     pub(super) end: Option<(Id, Side)>,
     /// The errno that the next call gets; 0 for none.

@@ -66,7 +66,7 @@ pub(super) fn receive(socket: &impl AsRawFd, buffer: &mut [u8]) -> nix::Result<u
     socket::recv(socket.as_raw_fd(), buffer, MsgFlags::MSG_DONTWAIT)
 }
 
-/// Lets each [`peek`] go on behind the last one.
+/// Makes each [`peek`] continue where the previous one ended.
 pub(super) fn peek_in_sequence(socket: &OwnedFd) -> nix::Result<()> {
     super::options::set(socket, libc::SOL_SOCKET, libc::SO_PEEK_OFF, &0_i32.to_ne_bytes())
 }

@@ -11,14 +11,14 @@ use rand_chacha::ChaCha8Rng;
 use crate::ptrace::throws;
 use crate::ptrace::tracee::{Registers, Tracee};
 
-/// Longest instruction that is looked at.
+/// Maximum length of an instruction that is inspected.
 const LENGTH_MAX: usize = 6;
 /// Ticks of the time-stamp counter in a nanosecond.
 const TICKS: u64 = 2;
 
 /// The instruction that caused a signal.
 pub(crate) enum Emulated {
-    /// Not about such an instruction.
+    /// The signal was not caused by an emulated instruction.
     No,
     /// The clock was read.
     Clock,
@@ -28,7 +28,7 @@ pub(crate) enum Emulated {
     Throw,
 }
 
-/// Performs the instruction that caused a signal, if it is one of these.
+/// Emulates the instruction that caused a signal, if it is one of those in `Emulated`.
 pub(crate) fn emulate(
     thread: Tracee,
     signal: i32,

@@ -12,11 +12,10 @@ use crate::ptrace::tracee::Tracee;
 
 /// Bytes that are read at once.
 const CHUNK: u64 = 1 << 20;
-/// Bytes in front of a place from which it is decoded.
+/// Number of bytes before a candidate instruction from which decoding starts.
 const BEFORE: usize = 64;
 
-/// Finds the instructions in the code between two addresses, as distances from the first one. Code
-/// that cannot be read has none.
+/// Finds RDRAND and RDSEED in the code between two addresses, as offsets from `start`. Unreadable code has none.
 pub(crate) fn find(thread: Tracee, start: u64, end: u64) -> io::Result<Vec<u64>> {
     let mut found = Vec::new();
     let mut at = start;

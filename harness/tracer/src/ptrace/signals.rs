@@ -17,7 +17,7 @@ extern "C" fn request_stop(_: i32) {
     STOP.store(true, Ordering::Relaxed);
 }
 
-/// Receives the signals from now on. Returns what happened to them before.
+/// Installs the signal handlers. Returns the previous ones.
 pub(crate) fn listen() -> [libc::sighandler_t; 3] {
     let handler = request_stop as extern "C" fn(i32) as libc::sighandler_t;
     SIGNALS.map(|signal| {

@@ -1,4 +1,4 @@
-//! Makes the switches between the tracer and its threads cheap. They take most of a world's time.
+//! Makes context switches between the tracer and its threads cheap. They take most of a simulation's time.
 
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
@@ -7,7 +7,7 @@ use std::time::Duration;
 use nix::sched::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
 use nix::unistd::Pid;
 
-/// Most worlds on one core. The kernel places further ones.
+/// Maximum number of simulations pinned to one core. The kernel schedules any further ones.
 const WORLDS_MAX: usize = 16;
 
 /// Binds this process and its future children to the core with the fewest worlds. On two cores each

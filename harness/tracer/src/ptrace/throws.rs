@@ -11,7 +11,7 @@ use crate::clock::SECOND;
 use crate::functions;
 use crate::ptrace::tracee::Tracee;
 
-/// Duration of an exception. A thread that waits in such a loop must let time pass.
+/// Virtual time that an exception takes, so that a thread which throws in a loop lets time pass.
 pub(crate) const COST: u64 = SECOND / 10_000;
 /// ENDBR64.
 const FIRST: [u8; 4] = [0xf3, 0x0f, 0x1e, 0xfa];
@@ -20,7 +20,7 @@ pub(crate) const REPLACED: [u8; 4] = [0x0f, 0x0b, 0x1e, 0xfa];
 
 const UNWINDER: &str = "_Unwind_RaiseException";
 
-/// Replaces the instruction, if this mapping has the code of the unwinder.
+/// Replaces the unwinder's ENDBR64 by UD2, if this mapping contains the unwinder.
 pub(crate) fn replace(thread: Tracee, mapping: &Mapping<'_>) -> io::Result<()> {
     if !mapping.file.contains("/libgcc_s") {
         return Ok(());

@@ -63,7 +63,7 @@ pub(crate) enum Stop {
     CallEnd,
     /// It made a new thread or process.
     Made {
-        /// Whether it waits in vfork(2) for the new process.
+        /// Whether the parent waits in vfork(2) for the new process.
         waits: bool,
     },
     /// It executes another program.
@@ -74,7 +74,7 @@ pub(crate) enum Stop {
     BusyWait,
     /// It sleeps in the kernel until another thread wakes it.
     Sleeps,
-    /// Something without meaning here.
+    /// A stop that the tracer ignores.
     Other,
 }
 
@@ -298,7 +298,7 @@ impl Tracee {
 
     /// The signals that wait for the thread alone, or for any thread of its process.
     pub(crate) fn pending(self, of_process: bool) -> io::Result<Vec<SignalInfo>> {
-        /// Most signals that are looked at.
+        /// Maximum number of pending signals that are read.
         const MOST: usize = 64;
         let arguments =
             libc::ptrace_peeksiginfo_args { off: 0, flags: u32::from(of_process), nr: MOST as i32 };
@@ -310,7 +310,7 @@ impl Tracee {
         Ok(found[..usize::try_from(count).unwrap_or(0).min(MOST)].to_vec())
     }
 
-    /// The same as a set.
+    /// Like `pending`, but as a bit set.
     pub(crate) fn pending_signals(self, of_process: bool) -> io::Result<u64> {
         let pending = self.pending(of_process)?;
         Ok(pending.iter().fold(0, |set, info| set | crate::scheduler::delivery::bit(info.0[0])))

@@ -18,7 +18,7 @@ const LOOK: libc::suseconds_t = 20_000;
 /// Why a wait ended without a stop.
 #[derive(Debug)]
 pub(crate) enum NoStop {
-    /// The thread runs for so long.
+    /// The thread has been running for this long.
     Runs(Duration),
     Failed(io::Error),
 }
@@ -31,7 +31,7 @@ impl From<io::Error> for NoStop {
 
 extern "C" fn interrupt(_: i32) {}
 
-/// Interrupts waits from time to time.
+/// Starts a timer that periodically interrupts blocking waits.
 pub(crate) fn interrupt_waits() -> io::Result<()> {
     // SAFETY: zero is a valid value; the handler does nothing, and without SA_RESTART it ends waits.
     unsafe {
@@ -48,7 +48,7 @@ pub(crate) fn interrupt_waits() -> io::Result<()> {
     Ok(())
 }
 
-/// Ends these interrupts, which would also make the copying of a file fail.
+/// Stops the periodic interrupts, which would also make the copying of a file fail.
 pub(crate) fn end_interrupts() {
     // SAFETY: ignoring a signal has no further requirements.
     unsafe { libc::signal(libc::SIGALRM, libc::SIG_IGN) };
@@ -109,7 +109,7 @@ impl Waiter {
         Ok(self.early.remove(&thread.0))
     }
 
-    /// Keeps a stop until somebody asks for it.
+    /// Buffers a thread's stop until it is waited for.
     pub(crate) fn keep(&mut self, thread: Tracee, stop: Stop) {
         self.early.insert(thread.0, stop);
     }

@@ -19,10 +19,10 @@ use crate::record::log::hash;
 pub(crate) const LARGE: u64 = 1 << 20;
 /// Number of entries.
 const ENTRIES: u64 = 1024;
-/// Seconds after a change in which a file can change again without getting another time.
+/// Seconds after a change during which a file can change again without getting a new timestamp.
 const SETTLING: i64 = 2;
 
-/// The open folder, which a tracer can use after it has left the files of the machine.
+/// The open cache folder, which stays usable after the tracer has left the host's file system.
 pub(crate) struct Cache(Option<File>);
 
 impl Cache {
@@ -34,7 +34,7 @@ impl Cache {
         Cache(folder.and_then(|folder| open_own(&folder.join("breakwater/programs"))))
     }
 
-    /// A fact about a file. `question` names it, and must change if its meaning does.
+    /// A cached fact about a file. `question` is its key, and must change if its meaning does.
     pub(crate) fn get<T: Serialize + DeserializeOwned>(
         &self,
         file: &Path,
@@ -81,7 +81,8 @@ fn open_own(folder: &Path) -> Option<File> {
     fs::create_dir_all(folder).and_then(|()| File::open(folder)).ok()
 }
 
-/// No program can set the time of the last change. Inode numbers are others in a world.
+/// The metadata that shows whether a file has changed. It uses ctime, which no program can set, and not the inode
+/// number, which differs inside a simulation.
 fn stamp(metadata: &Metadata) -> (u64, [i64; 4]) {
     let times = [metadata.mtime(), metadata.mtime_nsec(), metadata.ctime(), metadata.ctime_nsec()];
     (metadata.len(), times)

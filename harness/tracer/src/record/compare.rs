@@ -8,7 +8,7 @@ use crate::api::places::{ROOT, STAND_IN};
 use crate::record::call_names::name;
 use crate::record::log::{EVENT, MAGIC, OLD_MAGIC, PATH, RECORD, Record};
 
-/// Longest path in a log: one of the kernel below another.
+/// Maximum length of a path in a log: two paths of the kernel's maximum length, joined.
 const PATH_MAX: usize = 2 * 4096;
 
 /// The result of a call whose file does not exist.
@@ -25,7 +25,7 @@ struct Entry {
 pub struct Difference {
     /// Number of records that are the same.
     pub same: u64,
-    /// A sentence about the first one that is not.
+    /// A description of the first record that differs.
     pub sentence: String,
 }
 
@@ -45,7 +45,7 @@ pub fn differ_only_in_memory_maps(before: &Path, now: &Path) -> io::Result<bool>
     Ok(first_difference(before, now)?.is_some_and(|(_, is_only_maps)| is_only_maps))
 }
 
-/// The difference that says most, and whether all differences come from a memory map.
+/// The most informative difference, and whether all differences come from a memory map.
 fn first_difference(before: &Path, now: &Path) -> io::Result<Option<(Difference, bool)>> {
     let mut before = open(before)?;
     let mut now = open(now)?;
@@ -146,7 +146,7 @@ fn describe(old: &Entry, new: &Entry) -> String {
     format!("{} has {}{}", call(new), parts.join(", "), cause.unwrap_or_default())
 }
 
-/// The kind of leak that makes this call differ first, if it is a known one.
+/// The likely source of nondeterminism if this call is the first to differ, if it is a known one.
 fn likely_cause(before: Record, now: Record) -> Option<&'static str> {
     if before.time != now.time || before.arguments != now.arguments {
         return Some(
@@ -168,7 +168,7 @@ fn likely_cause(before: Record, now: Record) -> Option<&'static str> {
     })
 }
 
-/// Such as `fstat of n2, thread 17, at 3.204000000 s on /etc/passwd`.
+/// Formats a call, such as `fstat of n2, thread 17, at 3.204000000 s on /etc/passwd`.
 fn call(Entry { record, path }: &Entry) -> String {
     let node = match record.node {
         0 => "the harness".to_owned(),

@@ -1,4 +1,4 @@
-//! The files of the machine that a world read, listed or looked for.
+//! The host files that a simulation read, listed or looked for.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -47,7 +47,7 @@ pub(crate) enum Use {
     Write(i32),
 }
 
-/// Most files of a world. Further ones are not recorded.
+/// Maximum number of files recorded for one simulation.
 const FILES_MAX: usize = 50_000;
 
 impl HostFiles {
@@ -63,7 +63,7 @@ impl HostFiles {
         }
     }
 
-    /// The same facts about the same files, as they are now.
+    /// Reads the recorded facts about these files again, as they are now.
     pub(crate) fn now(&self, cache: &Cache) -> HostFiles {
         let files =
             self.0.iter().map(|(path, seen)| (path.clone(), seen.now(path.as_ref(), cache)));

@@ -12,7 +12,7 @@ use std::path::Path;
 pub(crate) const RECORD: usize = 32;
 /// First bytes of a log, with the version of its format.
 pub(crate) const MAGIC: &[u8; 32] = b"breakwater system calls format 2";
-/// Those of a log without paths.
+/// First bytes of a log in format 1, which has no paths.
 pub(crate) const OLD_MAGIC: &[u8; 32] = b"breakwater system calls format 1";
 /// The multiplier of the hash.
 const FACTOR: u64 = 0x9fb2_1c65_1e98_df25;
@@ -38,11 +38,10 @@ pub(crate) struct Record {
     pub(crate) thread: u32,
 }
 
-/// Number of calls that stands for an event of the world, such as a fault.
+/// Pseudo system call number that marks a simulation event, such as a fault.
 pub(crate) const EVENT: u16 = u16::MAX;
 
-/// Number of calls that stands for a path. `result` is its length, and its bytes follow, filled up
-/// to whole records.
+/// Pseudo system call number that marks a path. `result` is its length, and its bytes follow, padded to whole records.
 pub(crate) const PATH: u16 = u16::MAX - 2;
 
 impl Record {
@@ -73,7 +72,7 @@ impl Record {
     }
 }
 
-/// Writes the log, and counts.
+/// Writes the log of system calls, and keeps its record count and hash.
 pub(crate) struct Log {
     file: BufWriter<File>,
     /// Number of records.
@@ -134,7 +133,7 @@ fn mix(hash: u64, words: &[[u8; 8]]) -> u64 {
     })
 }
 
-/// Mixes in the last bytes, which zeros fill up to a whole word.
+/// Mixes in the last bytes, padded with zeros to a whole word.
 fn mix_last(hash: u64, bytes: &[u8]) -> u64 {
     let (words, rest) = bytes.as_chunks();
     let mut last = [0; 8];

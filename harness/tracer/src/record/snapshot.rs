@@ -1,4 +1,4 @@
-//! The part of the machine's file tree that a world has seen, from which another machine restores it.
+//! The part of the host's file tree that a simulation has seen, so that another host can restore it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -17,9 +17,9 @@ use super::cache::Cache;
 use super::fingerprint::{Fingerprint, content};
 use super::host_files::HostFiles;
 
-/// Most symbolic links in a path that the kernel follows.
+/// Maximum number of symbolic links in a path that the kernel follows.
 pub(crate) const LINKS_MAX: usize = 40;
-/// The bytes of a script in which the kernel looks for its interpreter.
+/// Number of bytes at the start of a script in which the kernel looks for its interpreter.
 const FIRST_LINE_MAX: u64 = 256;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -110,21 +110,21 @@ impl Snapshot {
         snapshot
     }
 
-    /// Whether a repetition may differ even among the same files: the world has tried to write to the machine,
-    /// or has run as another user.
+    /// Whether a replay may differ even with the same files: the simulation tried to write to the host, or ran as
+    /// another user.
     pub fn needs_more_than_files(&self) -> bool {
         !self.written.is_empty()
             || !self.refused_writes.is_empty()
             || self.user_to_show() != own_user()
     }
 
-    /// The ids that a repetition sees. Root keeps its own ids, because it would lose its access to other users' files.
+    /// The user and group ids that a replay sees. Root keeps its own, or it would lose access to other users' files.
     pub(crate) fn user_to_show(&self) -> (u32, u32) {
         let own = own_user();
         self.user.filter(|_| own.0 != 0).unwrap_or(own)
     }
 
-    /// Leaves the paths for which this holds to the machine that restores the snapshot.
+    /// Removes the paths for which `is_left_out` holds, so that the restoring host supplies its own.
     pub fn leave_out(&mut self, is_left_out: &dyn Fn(&Path) -> bool) {
         self.entries.retain(|path, entry| match entry {
             // A listed folder would otherwise hide the file.
@@ -148,7 +148,7 @@ impl Snapshot {
         })
     }
 
-    /// Adds the folders and links on the way to a path, and returns the place at which the way ends.
+    /// Adds the folders and links on the way to a path, and returns the resolved path.
     fn walk(&mut self, path: &Path) -> Option<PathBuf> {
         let mut path = path.to_owned();
         'link: for _ in 0..LINKS_MAX {

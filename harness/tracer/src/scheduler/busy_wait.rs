@@ -21,7 +21,7 @@ use crate::record::log::hash;
 use crate::tracer::tables::Id;
 use crate::tracer::world::World;
 
-/// Most instructions that are stepped in search of a loop.
+/// Maximum number of instructions that are single-stepped in search of a loop.
 const STEPS_MAX: usize = 1_000;
 /// Length of the longest x86 instruction.
 const INSTRUCTION_MAX: usize = 15;
@@ -100,7 +100,7 @@ impl World {
         self.step_and_resume(thread)?.map_or_else(|| self.wait_for_stop(id, false), Ok)
     }
 
-    /// Steps a stopped thread. Unless that gives a reason to stop, the thread runs on.
+    /// Single-steps a stopped thread, and resumes it unless that gives a reason to stop.
     fn step_and_resume(&mut self, thread: Tracee) -> Result<Option<Stop>, NoStop> {
         // The kernel would unblock the signal of a step for good, and remove its handler.
         let blocked = thread.blocked_signals()?;
@@ -157,7 +157,7 @@ fn interrupt(waiter: &mut Waiter, thread: Tracee) -> Result<Option<Stop>, NoStop
     }
 }
 
-/// Steps a thread until its state repeats, and then on to the chosen place of that loop.
+/// Single-steps a thread until its state repeats, and then on to the chosen point in that loop.
 fn find_loop(waiter: &mut Waiter, thread: Tracee, choice: u64) -> Result<Option<Stop>, NoStop> {
     let mut steps: Vec<Step> = Vec::new();
     let mut place = None;
@@ -188,7 +188,8 @@ fn find_loop(waiter: &mut Waiter, thread: Tracee, choice: u64) -> Result<Option<
     Ok(None)
 }
 
-/// Chooses the lowest state of a loop or one after an atomic instruction, wherever the steps begin.
+/// Chooses where in a loop the thread waits, independently of where stepping began: at the lowest state, or after an
+/// atomic instruction.
 fn place_to_wait(steps: &[Step], choice: u64) -> Option<State> {
     let following = steps.iter().zip(steps.iter().cycle().skip(1));
     let after_atomic = following.filter(|(step, _)| step.is_atomic).map(|(_, next)| next.registers);

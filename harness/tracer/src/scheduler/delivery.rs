@@ -18,7 +18,7 @@ const HARMLESS: u64 = STOPPING | bit(SIGCHLD) | bit(SIGCONT) | bit(SIGURG) | bit
 /// The result with which the kernel restarts a call after a handler with `SA_RESTART`.
 const ERESTARTSYS: i64 = 512;
 
-/// A signal in a set of signals.
+/// The bit of a signal in a signal set.
 pub(crate) const fn bit(signal: i32) -> u64 {
     1_u64.wrapping_shl((signal - 1).cast_unsigned())
 }
@@ -63,7 +63,7 @@ impl World {
         set("SigIgn:") | HARMLESS & !set("SigCgt:")
     }
 
-    /// Those of the pending signals that a thread would act on if it ran.
+    /// The pending signals that a thread would act on if it ran.
     fn noticed(&self, thread: &Thread, pending: u64) -> u64 {
         if pending == 0 {
             return 0;
@@ -81,8 +81,8 @@ impl World {
         }
     }
 
-    /// Lets the threads of a process run next that have a signal to receive. Must be called after
-    /// anything that may have sent one.
+    /// Schedules next those threads of a process that have a signal to receive. Must be called after anything that may
+    /// have sent one.
     pub(crate) fn wake_signalled(&mut self, process: Id) {
         let Some(process) = self.processes.get(&process) else { return };
         // Signals to the process go to the first thread that does not block them.

@@ -9,7 +9,7 @@ use crate::ptrace::tracee::Tracee;
 use crate::tracer::tables::{Id, Next, Process, State, Wait};
 use crate::tracer::world::World;
 
-/// Most different ends of children that are kept for a node.
+/// Maximum number of distinct child deaths by signal that are kept for a node.
 const SIGNALLED_CHILDREN_MAX: usize = 256;
 
 /// The soft `RLIMIT_NPROC` of a process; 0 stands for the tracer.
@@ -22,7 +22,7 @@ fn process_limit(pid: libc::pid_t) -> Option<u64> {
 }
 
 impl World {
-    /// Takes over a thread or process that a thread has made.
+    /// Starts to trace a thread or process that `parent` has just created.
     pub(crate) fn thread_made(&mut self, parent: Id, waits: bool) -> Result<(), WorldError> {
         let Some(thread) = self.threads.get(&parent) else { return Ok(()) };
         let [flags, _, clears] = match thread.number {
@@ -63,7 +63,7 @@ impl World {
         Ok(())
     }
 
-    /// Fails if this result says that the machine had no room for another thread or process.
+    /// Fails if this result says that the host has reached its limit on threads or processes.
     pub(crate) fn check_thread_start(&self, id: Id, result: i64) -> Result<(), WorldError> {
         const STARTS: [i64; 4] =
             [libc::SYS_clone, libc::SYS_clone3, libc::SYS_fork, libc::SYS_vfork];
@@ -84,7 +84,7 @@ impl World {
         }
     }
 
-    /// Lets the parent go on that waits in vfork(2) for this process.
+    /// Wakes the parent that waits in vfork(2) for this process.
     pub(crate) fn end_vfork(&mut self, process: Id) {
         for id in
             self.threads.waiting(|wait| matches!(wait, Wait::Vfork(child) if *child == process))
@@ -108,8 +108,8 @@ impl World {
         }
     }
 
-    /// Whether this thread is the first of its process and has just left before the others: its end
-    /// is reported after theirs.
+    /// Whether this is the main thread of its process and has just exited before the others. Its exit is reported after
+    /// theirs.
     pub(crate) fn leaves_first(&mut self, id: Id) -> bool {
         let Some(thread) = self.threads.get_mut(&id) else { return false };
         let process = self.processes.get(&thread.process);

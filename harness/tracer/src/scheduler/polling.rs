@@ -20,14 +20,14 @@ use crate::tracer::world::{READABLE, World};
 /// Calls of epoll_wait(2) with a timeout of zero that take no time in one turn. Runtimes make such a
 /// call between their tasks. A thread that makes more is polling.
 const FREE_POLLS: u32 = 256;
-/// The same in a world with the clock of earlier releases, which had no limit. Their runs repeat,
-/// because a loop that reads the clock ends its turn before this number.
+/// The limit on free polls under the clock of earlier releases, which had none. Their runs still replay, because a loop
+/// that reads the clock ends its turn before this number.
 const EARLIER_FREE_POLLS: u32 = 1 << 16;
 /// Polls in a row after which a thread pauses.
 const POLLS_BEFORE_PAUSE: u32 = 256;
-/// The same for the rounds of an event loop that never blocks, and makes other calls too.
+/// Rounds in a row after which a thread pauses, for an event loop that never blocks but makes other calls too.
 const ROUNDS_BEFORE_PAUSE: u32 = 2_048;
-/// The pause begins at a microsecond, and doubles so many times.
+/// The pause begins at a microsecond, and doubles up to this many times.
 const PAUSE_DOUBLINGS: u32 = 10;
 
 /// Whether this is an epoll_wait(2) with a timeout of zero.
@@ -40,7 +40,7 @@ impl World {
         if self.clock.has_jitter() { FREE_POLLS } else { EARLIER_FREE_POLLS }
     }
 
-    /// The free polls of the next turn of a thread.
+    /// The number of polls that take no time in a thread's next turn.
     pub(super) fn free_polls(&self, id: Id) -> u32 {
         let is_polling =
             self.threads.get(&id).is_some_and(|thread| thread.polls >= POLLS_BEFORE_PAUSE);

@@ -11,13 +11,13 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::record::log::hash;
 
-/// Numbers of processors that programs see.
+/// The processor counts that programs may see; the seed picks one.
 const PROCESSORS: [u32; 4] = [1, 1, 2, 4];
-/// Most system calls of a node's thread before another one may run.
+/// Choices for the maximum number of system calls that a node's thread makes before another may run.
 const TURNS: [u32; 3] = [8, 32, 128];
-/// The same for the first program, which is not under test.
+/// Maximum number of system calls in a turn of the first program, which is not under test.
 const FIRST_PROGRAM_TURN: u32 = 200;
-/// The same when a stall is due. Most threads wait again after fewer calls.
+/// Maximum number of system calls in a turn when a stall is due. Most threads block after fewer calls.
 const TURN_BEFORE_STALL: u32 = 12;
 /// Time between two stalls of a node, as a multiple of the second one's length.
 const STALL_GAPS: [u64; 3] = [10, 20, 50];
@@ -25,7 +25,7 @@ const STALL_GAPS: [u64; 3] = [10, 20, 50];
 const STALL: TimeRange = TimeRange { least: 50_000, doublings: 10 };
 /// The typical sync of a node's disk: 0.25 to 2 ms.
 const SYNC: TimeRange = TimeRange { least: 250_000, doublings: 3 };
-/// One sync in so many takes ten times as long.
+/// One in this many syncs takes ten times as long.
 const SLOW_SYNC_ODDS: u32 = 100;
 
 /// The times from `least` to `least << doublings`, in nanoseconds.
@@ -40,7 +40,7 @@ pub(crate) fn random(seed: u64, purpose: &str) -> ChaCha8Rng {
     ChaCha8Rng::seed_from_u64(hash(seed, purpose.as_bytes()))
 }
 
-/// A time in a range; each doubling is equally likely.
+/// Draws a log-uniform time from a range: each doubling is equally likely.
 fn spread(random: &mut ChaCha8Rng, range: TimeRange) -> u64 {
     let from = range.least << random.random_range(0..range.doublings);
     random.random_range(from..2 * from)
@@ -50,14 +50,14 @@ fn one_of<T: Copy>(random: &mut ChaCha8Rng, values: &[T]) -> T {
     values[random.random_range(0..values.len())]
 }
 
-/// The run of one thread until another one may run.
+/// A time slice: one thread runs until another may be scheduled.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Turn {
     /// Number of system calls that it may begin.
     pub(crate) calls: u32,
-    /// Whether it stalls before the next one.
+    /// Whether the thread stalls before the first call beyond `calls`.
     pub(crate) ends_in_stall: bool,
-    /// Number of polls that it may make besides, which take no time.
+    /// Number of extra polls that the thread may make, which take no time.
     pub(crate) free_polls: u32,
     /// Whether it has stopped at a write, as it must for a write to its log.
     pub(crate) has_written: bool,
@@ -106,7 +106,7 @@ impl Schedule {
         self.processors
     }
 
-    /// Chooses one of so many threads.
+    /// Chooses one of `count` threads.
     pub(crate) fn choose(&mut self, count: usize) -> usize {
         if count == 1 { 0 } else { self.random.random_range(0..count) }
     }

@@ -1,5 +1,4 @@
-//! Finds the node that keeps a world from going on, for
-//! [`Setup::reports_spins`](crate::Setup::reports_spins).
+//! Finds the node whose spinning blocks a simulation, for [`Setup::reports_spins`](crate::Setup::reports_spins).
 
 use crate::ptrace::signals::check_abort;
 use crate::ptrace::switches::real_time;
@@ -9,8 +8,8 @@ use crate::tracer::world::World;
 use crate::{Spin, WorldError};
 
 impl World {
-    /// Gives a thread the real time of its turn, and of the tracer's work since the turn before. A
-    /// turn that failed while its thread was blocked counts for no node.
+    /// Charges a thread with the real time of its turn, and of the tracer's work since the previous turn. A turn that
+    /// failed while its thread was blocked counts for no node.
     pub(crate) fn charge_turn(&mut self, node: u16, thread: Id, has_failed: bool) {
         let is_blocked = has_failed && self.is_blocked(thread);
         if let Some(shares) = &mut self.time_shares {

@@ -13,7 +13,7 @@ use nix::poll::PollFlags;
 use crate::ptrace::tracee::{Registers, Tracee};
 use crate::tracer::tables::Id;
 
-/// The memory and the address in it that a futex is about.
+/// Identifies a futex: its memory (a process or a shared file), and its address there.
 pub(crate) type FutexKey = (u64, u64);
 
 /// A thread.
@@ -26,7 +26,7 @@ pub(crate) struct Thread {
     pub(crate) call: Registers,
     /// The number of the current system call.
     pub(crate) number: i64,
-    /// Whether the kernel performs a call, whose end must be seen.
+    /// Whether the kernel is performing a call whose end the tracer must see.
     pub(crate) in_call: bool,
     /// Whether that call may sleep in the kernel until another thread wakes it.
     pub(crate) may_sleep: bool,
@@ -34,7 +34,7 @@ pub(crate) struct Thread {
     pub(crate) must_wait: bool,
     /// Whether the kernel got other arguments than the program gave.
     pub(crate) rewritten: bool,
-    /// Memory to restore at the end of the call.
+    /// The address and original bytes of program memory that the tracer overwrote, to restore when the call ends.
     pub(crate) borrowed: Option<(u64, Vec<u8>)>,
     /// Descriptors that are non-blocking only until the end of the call.
     pub(crate) unblocked: Vec<OwnedFd>,
@@ -58,34 +58,34 @@ pub(crate) struct Thread {
     pub(crate) polls: u32,
     /// Number of its calls of poll(2) and select(2) since it last blocked, whatever it did between them.
     pub(crate) rounds: u32,
-    /// Address to clear and wake at the end of the thread; 0 for none.
+    /// Address to clear and wake when the thread exits (set_tid_address(2)); 0 for none.
     pub(crate) clears: u64,
 }
 
 /// Whether a thread can run.
 pub(crate) enum State {
-    /// It can, and continues like this.
+    /// The thread can run, and continues in this way.
     Ready(Next),
-    /// It waits, until this time at the latest.
+    /// The thread is blocked, until this time at the latest.
     Waiting(Wait, u64),
 }
 
 /// The way in which a thread continues.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Next {
-    /// In its program, or in the call that the kernel performs.
+    /// The thread resumes in its program, or in the call that the kernel is performing.
     Run,
     /// Its system call returns this result; the kernel does not see the call.
     Answer(i64),
-    /// The kernel performs the call, and its end is seen.
+    /// The kernel performs the call, and the tracer sees its end.
     Perform,
-    /// The kernel performs the call, and its end is not seen.
+    /// The kernel performs the call, and the tracer does not see its end.
     Leave,
-    /// The call is looked at again, because something that it waited for has happened.
+    /// The call is retried, because something that it waited for has happened.
     Again,
-    /// In the loop of a busy wait.
+    /// The thread resumes the loop of a busy wait.
     BusyWait,
-    /// It has woken up in the kernel, and the waiter has its next stop.
+    /// The thread has woken up in the kernel, and the `Waiter` has its next stop.
     Woken,
 }
 
@@ -106,9 +106,9 @@ pub(crate) enum Wait {
     Child,
     /// The end of a stall before its call.
     Stall,
-    /// A moment. Then its call returns this.
+    /// A short delay, after which the call returns this result.
     Delayed(i64),
-    /// A moment. Then the loop of a busy wait runs again.
+    /// A short delay, after which the loop of a busy wait runs again.
     Busy,
     /// The end of vfork(2): this process executes a program, or ends.
     Vfork(Id),
@@ -120,7 +120,7 @@ pub(crate) enum Wait {
     Kernel,
     /// The next triggered fault.
     TriggeredFault,
-    /// Nothing: the first thread of a process has left before the others.
+    /// Nothing: the main thread of a process has exited before the others.
     Left,
 }
 
@@ -178,7 +178,7 @@ impl Thread {
         }
     }
 
-    /// Takes over the call at which the thread has just stopped.
+    /// Records the system call at which the thread has just stopped.
     pub(crate) fn begin_call(&mut self, registers: Registers) {
         self.call = registers;
         self.number = registers.orig_rax.cast_signed();
@@ -198,7 +198,7 @@ impl Thread {
 pub(crate) struct Threads {
     /// By id; none for those that have ended.
     all: Vec<Option<Box<Thread>>>,
-    /// Sorted.
+    /// The threads that can run, sorted by id.
     ready: Vec<Id>,
     deadlines: BTreeSet<(u64, Id)>,
     futexes: BTreeSet<(FutexKey, u64, Id)>,
@@ -343,13 +343,13 @@ impl Threads {
         self.polled.contains(&id)
     }
 
-    /// Tells that a thread of a node runs, which may use up what woke the others.
+    /// Notes that a thread of a node runs, and may consume the data that woke the others.
     pub(crate) fn note_run(&mut self, node: u16) {
         let all = &self.all;
         self.polled.retain(|id| all[*id as usize].as_ref().is_some_and(|other| other.node != node));
     }
 
-    /// Those threads that wait for a child, a connection, a disk or the kernel, and whose wait fits.
+    /// The threads that wait for a child, a connection, a disk or the kernel, and whose wait satisfies `fits`.
     pub(crate) fn waiting(&self, fits: impl Fn(&Wait) -> bool) -> Vec<Id> {
         let has_it = |id: &Id| self.get(id).and_then(Thread::wait).is_some_and(&fits);
         self.others.iter().copied().filter(has_it).collect()

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::tracer::tables::Id;
 
-/// The recent time that counts. It begins with a whole slot, so it can be up to one slot longer.
+/// The sliding window of real time that is measured. It begins with a whole slot, so it can be up to one slot longer.
 const WINDOW: Duration = Duration::from_secs(4);
 /// Time is summed up in slots of this length, so that memory does not grow with the number of turns.
 const SLOT: Duration = Duration::from_millis(100);
@@ -39,7 +39,7 @@ impl TimeShares {
         TimeShares { began: now, charged_until: now, slots: VecDeque::new() }
     }
 
-    /// Gives the time since the last charge to a thread. With none it counts for no node.
+    /// Charges the time since the last charge to a thread. With `None` it counts for no node.
     pub(crate) fn charge(&mut self, runner: Option<Runner>, now: Duration) {
         // The clock is coarse, so most turns end here.
         if now <= self.charged_until {

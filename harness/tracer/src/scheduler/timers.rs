@@ -75,7 +75,7 @@ impl Timer {
 pub(crate) struct Timers(pub(crate) BTreeMap<(Id, Name), Timer>);
 
 impl Timers {
-    /// Removes those timers of a process whose names fit.
+    /// Removes the timers of a process whose names satisfy `fits`.
     pub(crate) fn remove(&mut self, process: Id, fits: impl Fn(Name) -> bool) {
         self.0.retain(|&(owner, name), _| owner != process || !fits(name));
     }

@@ -14,7 +14,7 @@ use crate::tracer::world::{Action, Trouble, World};
 
 /// Duration of a system call.
 pub(crate) const CALL_COST: u64 = 1_000;
-/// Most stops in one turn. Signals are stops too, and no calls.
+/// Maximum number of ptrace stops in one turn. Signals cause stops too, but do not count as calls.
 const STOPS_MAX: u32 = 400;
 /// Time after which a thread that only reads the clock gives way to others.
 const CLOCK_SLICE: u64 = SECOND / 1_000;
@@ -22,7 +22,7 @@ const CLOCK_SLICE: u64 = SECOND / 1_000;
 const BUSY_WAIT_PAUSE: u64 = SECOND / 1_000;
 
 impl World {
-    /// Gives a thread one turn. Something else happens at `next_event`.
+    /// Gives a thread one turn. `next_event` is the time of the next scheduled event.
     pub(crate) fn run_thread(&mut self, id: Id, next_event: u64) -> Result<(), WorldError> {
         let Some(node) = self.threads.get(&id).map(|thread| thread.node) else { return Ok(()) };
         let mut turn = self.schedule.turn(node, self.clock.now);
@@ -89,8 +89,7 @@ impl World {
         Ok(())
     }
 
-    /// Continues a thread, and waits for its next stop. Also returns the function there, if
-    /// something waits for it.
+    /// Resumes a thread, and waits for its next stop. Also returns the function there, if a halt or fault waits for it.
     fn resume(
         &mut self,
         id: Id,
@@ -173,7 +172,7 @@ impl World {
         }
     }
 
-    /// Takes over a new call of a thread. Returns whether another thread should run.
+    /// Handles a system call that a thread has just begun. Returns whether another thread should run.
     fn call_began(&mut self, id: Id, turn: &mut Turn) -> Result<bool, WorldError> {
         let thread = self.threads.get(&id).ok_or(WorldError::Lost)?;
         let registers = thread.tracee.registers().map_err(WorldError::Trace)?;
@@ -204,7 +203,7 @@ impl World {
         Ok(true)
     }
 
-    /// Decides about the current call of a thread. Returns whether another thread should run.
+    /// Decides how to handle a thread's current call. Returns whether another thread should run.
     fn look_at_call(&mut self, id: Id) -> Result<bool, WorldError> {
         if self.observe_call(id)? {
             self.threads.set_state(id, State::Ready(Next::Again));

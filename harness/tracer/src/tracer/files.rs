@@ -48,7 +48,7 @@ pub(crate) struct Known {
     pub(crate) content: Option<u64>,
 }
 
-/// The thing behind a descriptor.
+/// The kind of object that a descriptor refers to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Opened {
     /// A regular file or a folder.
@@ -124,8 +124,8 @@ impl Files {
         *self.change(key, now) = Times::all(now);
     }
 
-    /// Forgets the files of a file system that has ended. Whether the next one gets its device number
-    /// depends on other processes of the machine.
+    /// Forgets the files of a file system that is gone. Whether the next one reuses its device number depends on other
+    /// processes on the host.
     pub(crate) fn forget_device(&mut self, device: u64) {
         self.known.retain(|(other, _), _| *other != device);
     }

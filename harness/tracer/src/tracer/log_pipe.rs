@@ -16,9 +16,9 @@ use crate::requests::LogLength;
 use crate::tracer::world::World;
 
 const BUFFER_BYTES: usize = 4 << 10;
-/// Most lengths that wait for the first program. Further lines get the time of a later length.
+/// Maximum number of log lengths queued for the first program. Further lines get the time of a later length.
 const UNTOLD_MAX: usize = 100_000;
-/// Most lengths in one answer, whose size is limited.
+/// Maximum number of log lengths in one response, whose size is limited.
 const TOLD_AT_ONCE: usize = 256;
 
 /// The records for [`Request::LogLengths`](crate::requests::Request::LogLengths).
@@ -54,14 +54,15 @@ pub(crate) struct LogPipe {
 }
 
 impl LogPipe {
-    /// Also returns the node's end.
+    /// Creates a pipe that feeds `log`. Also returns the node's end of the pipe.
     pub(crate) fn new(log: File) -> io::Result<(LogPipe, File)> {
         let (pipe, output) = pipe2(OFlag::O_CLOEXEC)?;
         fcntl(&pipe, FcntlArg::F_SETFL(OFlag::O_NONBLOCK))?;
         Ok((LogPipe { pipe: pipe.into(), log }, output.into()))
     }
 
-    /// Returns whether the pipe had something. No writer runs meanwhile, so it ends.
+    /// Drains the pipe into the log, and returns whether it had data. This terminates, because no writer runs
+    /// meanwhile.
     fn empty(&mut self) -> io::Result<bool> {
         let mut buffer = [0; BUFFER_BYTES];
         let mut had_output = false;
@@ -84,7 +85,7 @@ impl World {
         Ok(())
     }
 
-    /// The oldest lengths that the first program has not been told.
+    /// Takes the oldest log lengths that the first program has not fetched yet.
     pub(crate) fn take_log_lengths(&mut self) -> io::Result<Vec<LogLength>> {
         let lengths = &mut self.log_lengths;
         lengths.is_wanted = true;

@@ -1,4 +1,4 @@
-//! Samples what the nodes use. No program notices that, so a run repeats although its CPU times differ.
+//! Samples the nodes' resource usage. No program can observe this, so a run replays although its CPU times differ.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -46,7 +46,7 @@ impl World {
         }
     }
 
-    /// Must also be called before the processes of a node end.
+    /// Reads a node's CPU time. Must also be called before the node's processes exit.
     pub(crate) fn read_cpu_time(&mut self, node: u16) -> u64 {
         let pids = self.pids(node);
         self.meters.of(node).cpu.update(Path::new(PROC), &pids)
@@ -70,7 +70,7 @@ impl World {
         }
     }
 
-    /// Oldest first.
+    /// The node's process ids, oldest first.
     fn pids(&self, node: u16) -> Vec<i32> {
         self.processes.values().filter(|it| it.node == node).map(|it| it.outside).collect()
     }

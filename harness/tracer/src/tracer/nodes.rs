@@ -16,11 +16,11 @@ use crate::requests::{ANSWER_MAX, DiskRequest, NodeState, Request};
 use crate::tracer::tables::{Id, Next, Wait};
 use crate::tracer::world::{Action, Trouble, World};
 
-/// Most probe packets of one order.
+/// Maximum number of probe packets in one request.
 const PROBES_MAX: u32 = 10_000;
 
 impl World {
-    /// The system call that only this tracer knows.
+    /// Handles a request, which a program sends through the tracer's reserved system call.
     pub(crate) fn order(&mut self, id: Id) -> Result<Action, Trouble> {
         let thread = self.threads.get(&id).ok_or(Trouble::Errno(libc::ESRCH))?;
         let tracee = thread.tracee;
@@ -191,7 +191,7 @@ impl World {
         Ok(answer.map_err(|error| error.to_string()))
     }
 
-    /// Gives a node its own machine for this start, if nodes have one.
+    /// Gives a node its private /tmp, /dev/shm and IPC namespace for this start, if nodes have those.
     fn prepare_machine(&mut self, node: u16, program: &mut Program) -> std::io::Result<()> {
         let Some(prepare_tmp) = &mut self.prepare_tmp else { return Ok(()) };
         let machine = match self.machines.entry(node) {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use crate::api::places::{OUTPUT, RUN};
 use crate::ptrace::switches::real_time;
 
-/// Time between two looks at the file.
+/// Interval at which the output file is polled.
 const PAUSE: Duration = Duration::from_millis(200);
 
 pub(crate) struct Relay {
@@ -28,7 +28,7 @@ impl Relay {
         Relay { is_on, folder: folder.display().to_string(), file: None, looked: real_time() }
     }
 
-    /// The file, as the world names it.
+    /// The path of the output file inside the simulation.
     pub(crate) fn path(&self) -> PathBuf {
         PathBuf::from(RUN).join(OUTPUT)
     }

@@ -20,15 +20,15 @@ use crate::record::cache::Cache;
 use crate::tracer::world::World;
 use crate::{Fingerprint, FixedPlaces, IMAGES, NodeData, Outcome, Setup, WorldError, WorldOptions};
 
-/// Time between two looks for a request to stop, in milliseconds.
+/// Interval at which a request to stop is polled for, in milliseconds.
 const LOOK: u16 = 200;
 
 /// A second request to stop after this time ends the world at once.
 const REPEATED: Duration = Duration::from_millis(500);
-/// Time in which the tracer then has to save the logs.
+/// Time that the tracer gets to save the logs after an abort.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// An error, on its way from the process of the tracer.
+/// An error in the form in which the tracer process sends it to its parent.
 #[derive(Serialize, Deserialize)]
 struct Failure {
     is_enclosure: bool,
@@ -117,7 +117,7 @@ fn check_personality() -> Result<(), WorldError> {
     })
 }
 
-/// Looks at the files that the tracer has named. It could see them only as the world has left them.
+/// Hashes the files that the tracer has listed. The tracer itself could see them only as the simulation changed them.
 fn with_fingerprint(mut outcome: Outcome, places: &FixedPlaces) -> Outcome {
     let cache = Cache::open();
     let outside = |path: &Path| places.outside(path);

@@ -22,7 +22,7 @@ pub(crate) type Id = u32;
 /// The kind of file behind a descriptor, as far as reads and writes differ.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// Calls never wait there.
+    /// A file, on which calls never block.
     File,
     /// A pipe, a device, or a descriptor without a file, such as an eventfd.
     Pipe,
@@ -120,7 +120,7 @@ impl Process {
         self.direct.forbid(descriptor);
     }
 
-    /// Forgets what can be found out again about all descriptors.
+    /// Clears the cached information about all descriptors.
     pub(crate) fn forget_all(&mut self) {
         self.kept.clear();
         self.on_disks.clear();
@@ -144,7 +144,7 @@ pub(crate) struct Node {
     /// Exit status of the last main process.
     pub(crate) status: Option<i32>,
     pub(crate) is_paused: bool,
-    /// The ends that the first program has not asked for yet.
+    /// Child processes that died of a signal, and that the first program has not fetched yet.
     pub(crate) signalled_children: Vec<SignalledChild>,
     /// Source of everything random that its programs ask for.
     pub(crate) random: ChaCha8Rng,

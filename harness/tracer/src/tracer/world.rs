@@ -25,7 +25,7 @@ use crate::calls::FileCalls;
 use crate::calls::refusals::Refusals;
 use crate::clock::{Clock, WALL_START};
 use crate::debugging::breakpoints::Breakpoints;
-use crate::debugging::halting::Halting;
+use crate::debugging::halting::PendingHalt;
 use crate::disks::Disks;
 use crate::enclosure::node_machine::NodeMachine;
 use crate::enclosure::{self, Enclosure};
@@ -53,9 +53,9 @@ use crate::{Branch, Ended, Outcome, PrepareTmp, Setup, WorldError, WorldOptions}
 /// The status of a world in which a node spins: its first program is killed.
 const KILLED: i32 = 128 + libc::SIGKILL;
 
-/// The consequence of a system call.
+/// The tracer's decision about a system call.
 pub(crate) enum Action {
-    /// The thread continues like this.
+    /// The thread continues in this way.
     Go(Next),
     /// The thread waits, until this time at the latest.
     Wait(Wait, u64),
@@ -73,7 +73,7 @@ impl From<Action> for State {
     }
 }
 
-/// A call that did not work.
+/// An error in handling a system call.
 #[derive(Debug)]
 pub(crate) enum Trouble {
     /// The program gets this error.
@@ -119,7 +119,7 @@ pub(crate) struct World {
     pub(crate) observing: Observing,
     pub(crate) meters: Meters,
     pub(crate) breakpoints: Breakpoints,
-    pub(crate) halting: Option<Halting>,
+    pub(crate) halting: Option<PendingHalt>,
     pub(crate) schedule: Schedule,
     /// None without [`Setup::reports_spins`].
     pub(crate) time_shares: Option<TimeShares>,
@@ -156,7 +156,7 @@ pub(crate) struct World {
 }
 
 impl World {
-    /// Enters the enclosure, and starts the first program.
+    /// Enters the simulation's namespaces, and starts the first program.
     pub(crate) fn new(options: WorldOptions, setup: &Setup) -> Result<World, WorldError> {
         // The tracer holds descriptors for all nodes.
         resources::limits::raise(u64::MAX).map_err(WorldError::Trace)?;
@@ -196,7 +196,7 @@ impl World {
             observing: Observing::new(setup.observe.clone()),
             meters: Meters::default(),
             breakpoints: Breakpoints::default(),
-            halting: setup.halt.clone().map(Halting::new),
+            halting: setup.halt.clone().map(PendingHalt::new),
             time_shares: setup.reports_spins.then(|| TimeShares::new(real_time())),
             refusals: Refusals::default(),
             threads: Threads::default(),
@@ -281,7 +281,7 @@ impl World {
         saved.map(|()| status).map_err(WorldError::Log)
     }
 
-    /// Returns the status of the first program.
+    /// Runs the main loop until the first program exits. Returns its status.
     fn run_to_end(&mut self, mut branch: Option<Branch>) -> Result<i32, WorldError> {
         interrupt_waits().map_err(WorldError::Trace)?;
         loop {
@@ -312,7 +312,7 @@ impl World {
                 None => {
                     let branches_at = branch.map_or(u64::MAX, |branch| branch.at - WALL_START);
                     let halts_at =
-                        self.halting.as_ref().and_then(Halting::begins).unwrap_or(u64::MAX);
+                        self.halting.as_ref().and_then(PendingHalt::begins).unwrap_or(u64::MAX);
                     self.clock.now =
                         next_event.ok_or(WorldError::Deadlock)?.min(branches_at).min(halts_at);
                 }
@@ -320,7 +320,7 @@ impl World {
         }
     }
 
-    /// Lets everything happen that is due, and wakes the threads that waited for it.
+    /// Processes all events that are due, and wakes the threads that waited for them.
     fn catch_up(&mut self) -> Result<(), WorldError> {
         let is_due = |time: Option<u64>| time.is_some_and(|time| time <= self.clock.now);
         let has_timer = is_due(self.timers.next());
@@ -347,7 +347,7 @@ impl World {
         Ok(())
     }
 
-    /// The time at which something happens although no thread runs.
+    /// The time of the next scheduled event, which happens even if no thread runs.
     fn next_event(&self) -> Option<u64> {
         let events = [self.network.next_event(), self.timers.next(), self.threads.next_deadline()];
         let events = events.into_iter().chain([self.next_aio_event()]);

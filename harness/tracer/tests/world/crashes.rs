@@ -1,7 +1,7 @@
 //! Programs about crashes at exact moments. The node answers `1`, `2` and so on, and writes the
 //! number to its disk before or after that.
 
-#![expect(clippy::unwrap_used, clippy::print_stdout, reason = "the output is compared")]
+#![expect(clippy::unwrap_used, reason = "the output is compared")]
 
 use std::fs::{self, File};
 use std::io::{Read, Write};

@@ -94,13 +94,15 @@ fn world(
     program: &[&str],
     shows_output: bool,
 ) -> Result<Ended, WorldError> {
-    let mut setup = tracer::Setup::default();
-    setup.has_clock_jitter = true;
-    setup.holds_strikes = true;
-    setup.strikes = match program {
-        [_, "program", name] => crashes::strikes(name),
-        [_, "server", ..] => servers::strikes(),
-        _ => Vec::new(),
+    let setup = tracer::Setup {
+        has_clock_jitter: true,
+        holds_strikes: true,
+        strikes: match program {
+            [_, "program", name] => crashes::strikes(name),
+            [_, "server", ..] => servers::strikes(),
+            _ => Vec::new(),
+        },
+        ..tracer::Setup::default()
     };
     Ok(tracer::run_world(options(seed, folder, program, shows_output), setup)?.ended)
 }

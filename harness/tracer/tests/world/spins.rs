@@ -81,8 +81,7 @@ fn abort(role: &str, reports_spins: bool, folder: &Path) -> Result<Outcome, Stri
 pub(crate) fn run_world(role: &str, reports_spins: bool, folder: &Path) {
     let own = std::env::current_exe().unwrap();
     let options = crate::options(1, folder, &[own.to_str().unwrap(), "spin", role], false);
-    let mut setup = Setup::default();
-    setup.reports_spins = reports_spins;
+    let setup = Setup { reports_spins, ..Setup::default() };
     let result = tracer::run_world(options, setup).map_err(|error| error.to_string());
     println!("{}", serde_json::to_string(&result).unwrap());
 }

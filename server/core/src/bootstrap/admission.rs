@@ -21,7 +21,8 @@ pub enum NotAdmitted {
          was started with an empty or a wrong data directory"
     )]
     OtherCluster { peer: NodeId, node: NodeId },
-    /// Any cluster may connect to a new node, if a former member had the same address.
+    /// This node is new and does not know its cluster yet. Any cluster may connect to it, if a former member had the
+    /// same address.
     #[error("this node is new, and has not reached the cluster in its --peers yet")]
     ClusterUnknown,
     #[error(transparent)]
@@ -79,7 +80,7 @@ impl Founders {
         Ok(())
     }
 
-    /// Stores the founders that a peer knows, who may all have left the cluster.
+    /// Stores the founders that a peer reports, even if they have all left the cluster.
     fn inherit(&self, state: &mut State, named: &ClusterId) -> Result<(), MeetError> {
         let mut record = state.record.clone();
         for (&node, &incarnation) in &named.founders {

@@ -16,7 +16,7 @@ pub struct GrantLease {
 }
 
 impl GrantLease {
-    /// A lease that lives so long (milliseconds).
+    /// A lease with this time to live, in milliseconds.
     pub fn new(ttl_ms: u64) -> GrantLease {
         GrantLease { ttl_ms, ttl_ticks: 0 }
     }
@@ -33,7 +33,7 @@ pub struct RevokeLease {
 /// See [`super::Command::Lock`].
 #[derive(Clone, PartialEq, Eq, Hash, Message)]
 pub struct Lock {
-    /// Any bytes; locks are no keys.
+    /// The lock's name: any bytes, in a namespace separate from keys.
     #[prost(bytes = "bytes", tag = "1")]
     pub name: Bytes,
     /// The lease that requests the lock.

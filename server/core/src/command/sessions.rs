@@ -4,9 +4,9 @@ use prost::Message;
 
 use super::{Command, LogCommand, ShardCommand, ShardStep};
 
-/// The limit of sessions for entries that contain none.
+/// The default limit on sessions, for entries that contain no limit.
 const SESSIONS_MAX_UNSAID: u64 = 10_000;
-/// The command version that introduced the expiry of silent sessions before all others.
+/// The command version from which idle sessions are expired before all others.
 pub(super) const SILENT_FIRST_VERSION: u32 = 2;
 
 /// See [`Command::OpenSession`].
@@ -33,7 +33,7 @@ pub struct KeepSession {
 /// See [`Command::CloseSession`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Message)]
 pub struct CloseSession {
-    /// The session. One that is not open is no mistake.
+    /// The session. Closing one that is not open is not an error.
     #[prost(uint64, tag = "1")]
     pub id: u64,
 }
@@ -57,13 +57,13 @@ pub struct SessionLimits {
 }
 
 impl SessionLimits {
-    /// Is there room for one more beside so many?
+    /// Whether one more session can be opened when `open` are open.
     pub fn has_room(&self, open: usize) -> bool {
         let max = if self.sessions_max == 0 { SESSIONS_MAX_UNSAID } else { self.sessions_max };
         (open as u64) < max
     }
 
-    /// The revision up to which keep-alives are old enough.
+    /// A session whose last keep-alive is at or before this revision may be expired.
     pub(crate) fn silent_since(&self) -> u64 {
         self.silent_since
     }
@@ -73,7 +73,7 @@ impl SessionLimits {
         self.silent_first
     }
 
-    /// May a session be expired whose client said at this revision that it lives? 0: it never did.
+    /// Whether a session may be expired, given the revision of its last keep-alive (0 if it never sent one).
     pub(crate) fn may_expire(&self, kept: u64) -> bool {
         kept == 0 || kept <= self.silent_since
     }

@@ -8,7 +8,7 @@ use prost::Message;
 use super::{Outcome, Versioned};
 use crate::shard::Segment;
 
-/// A step of a change of the shard map. Each can be repeated: what was done already stays done.
+/// A step of a change of the shard map. Every step is idempotent.
 #[derive(Clone, PartialEq, Eq, Hash, Message)]
 pub struct ShardCommand {
     /// The step.
@@ -22,16 +22,16 @@ pub enum ShardStep {
     /// Replace the shard map, in the first group.
     #[prost(message, tag = "1")]
     ChangeMap(ChangeMap),
-    /// Own no keys yet: the first step in a new group.
+    /// Marks a new group as owning no keys yet; its first step.
     #[prost(message, tag = "2")]
     Reserve(Reserve),
-    /// Serve no more than some segments, at a group that gives keys away.
+    /// Restricts the source group of a migration to the segments that it keeps.
     #[prost(message, tag = "3")]
     Freeze(Freeze),
-    /// Take keys and sessions in, at the group that gets them.
+    /// Imports keys and sessions into the target group of a migration.
     #[prost(message, tag = "4")]
     Ingest(Ingest),
-    /// Serve segments whose keys are all there.
+    /// Starts to serve segments whose keys have all arrived.
     #[prost(message, tag = "5")]
     Activate(Activate),
     /// Delete keys that another group serves now.
@@ -82,12 +82,12 @@ pub struct Ingest {
     /// Keys, which keep their revisions and versions.
     #[prost(message, repeated, tag = "2")]
     pub keys: Vec<MovedKey>,
-    /// Sessions. Of two that are one, the one that is further counts.
+    /// The sessions. If the group already has one with the same id, the more advanced copy wins.
     #[prost(message, repeated, tag = "3")]
     pub sessions: Vec<MovedSession>,
 }
 
-/// A key on its way.
+/// A key that is being migrated.
 #[derive(Clone, PartialEq, Eq, Hash, Message)]
 pub struct MovedKey {
     /// The key.
@@ -98,7 +98,7 @@ pub struct MovedKey {
     pub held: Versioned,
 }
 
-/// A session on its way.
+/// A session that is being migrated.
 #[derive(Clone, PartialEq, Eq, Hash, Message)]
 pub struct MovedSession {
     /// The session.
@@ -177,7 +177,7 @@ pub struct LeavingQuestion {
     /// The migration for which the group must be frozen.
     #[prost(uint64, tag = "1")]
     pub migration: u64,
-    /// Those behind this one only.
+    /// Only keys after this one.
     #[prost(bytes = "bytes", optional, tag = "2")]
     pub after: Option<Bytes>,
 }
@@ -188,7 +188,7 @@ pub struct SessionsQuestion {
     /// The migration for which the group must be frozen.
     #[prost(uint64, tag = "1")]
     pub migration: u64,
-    /// Those with a greater id only.
+    /// Only sessions with a greater id.
     #[prost(uint64, tag = "2")]
     pub after: u64,
 }
@@ -199,10 +199,10 @@ pub struct CensusQuestion {
     /// The segments.
     #[prost(message, repeated, tag = "1")]
     pub segments: Vec<Segment>,
-    /// Those behind this one only.
+    /// Only keys after this one.
     #[prost(bytes = "bytes", optional, tag = "2")]
     pub after: Option<Bytes>,
-    /// Those up to this one only.
+    /// Only keys up to this one.
     #[prost(bytes = "bytes", optional, tag = "3")]
     pub until: Option<Bytes>,
 }
@@ -236,10 +236,10 @@ pub enum ShardAnswer {
     /// Some sessions.
     #[prost(message, tag = "3")]
     Sessions(SessionsPage),
-    /// Some keys, without what they hold.
+    /// A page of keys, without their values.
     #[prost(message, tag = "4")]
     Census(CensusPage),
-    /// Some keys. `next` is the last key that was examined, if more were requested.
+    /// A page of keys with their values. `next` is the last key that was examined, if more were requested.
     #[prost(message, tag = "5")]
     Held(LeavingPage),
 }

@@ -17,7 +17,7 @@ use super::{Command, LogCommand, ShardCommand, ShardStep};
 pub const COMMAND_VERSION: u32 = 3;
 
 impl LogCommand {
-    /// The least [`COMMAND_VERSION`] of a build that understands all of it.
+    /// The lowest [`COMMAND_VERSION`] that understands the whole command.
     pub fn version(&self) -> u32 {
         if self.session_limits.is_some_and(|limits| limits.is_silent_first()) {
             return SILENT_FIRST_VERSION;

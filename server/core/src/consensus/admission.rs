@@ -91,7 +91,8 @@ impl RaftEngine {
         true
     }
 
-    /// Does the storage answer, and is the log durable and at hand from its first unapplied entry?
+    /// Whether this replica may campaign: its storage responds, and its log is durable and in memory from the first
+    /// unapplied entry on.
     pub(super) fn may_campaign(&self) -> bool {
         let log = &self.node.raft.raft_log;
         let is_at_hand = log.applied() + 1 >= log.first_index();
@@ -101,13 +102,13 @@ impl RaftEngine {
             && !self.is_stuck()
     }
 
-    /// raft-rs refuses while changes of the configuration may be committed and not applied.
+    /// Whether raft-rs would campaign now. It refuses while configuration changes may be committed but not applied.
     fn may_campaign_at_once(&self) -> bool {
         let log = &self.node.raft.raft_log;
         self.may_campaign() && log.applied() == log.committed && self.own_condition().is_none()
     }
 
-    /// Follows a word that came too early.
+    /// Acts on a deferred request of the leader to campaign at once, as soon as that is possible.
     pub(super) fn campaign_if_told(&mut self) {
         if self.may_campaign_at_once()
             && let Some((message, _)) = self.deferred.take()

@@ -43,7 +43,7 @@ impl Backlog {
         })
     }
 
-    /// Does it wait for the page that begins with this entry?
+    /// Whether the backlog waits for the page that begins with this entry.
     pub(super) fn awaits(&self, first: u64) -> bool {
         matches!(self.page, NextPage::Requested) && first == self.indices.start
     }

@@ -17,10 +17,10 @@ use crate::membership::Configuration;
 use crate::replica::{AppliedState, ReplicaError};
 use crate::types::{LogIndex, NodeId, PersistNumber, Role, Term};
 
-/// The way in which the members of a group agree.
+/// The consensus mechanism of a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EngineKind {
-    /// By Raft.
+    /// Raft consensus.
     Raft,
     /// The group has one member, which decides alone.
     Solo,
@@ -31,11 +31,11 @@ pub enum EngineKind {
 pub enum Engine {
     /// A Raft participant.
     Raft(Box<RaftEngine>),
-    /// The only member.
+    /// The engine of a single-member group.
     Solo(Box<SoloEngine>),
 }
 
-/// Calls a method of the engine that it is.
+/// Dispatches a method call to whichever engine variant this is.
 macro_rules! either {
     ($engine:expr, $it:ident => $call:expr) => {
         match $engine {
@@ -82,7 +82,7 @@ impl Engine {
         }
     }
 
-    /// A message of a peer. What does not fit is dropped, as a network may.
+    /// Handles a peer's message. An invalid one is dropped, as the network might drop it.
     pub fn message(&mut self, message: Message) {
         match self {
             Engine::Raft(raft) => raft.message(message),
@@ -91,7 +91,7 @@ impl Engine {
         }
     }
 
-    /// Appends an entry, if this replica leads. Returns where.
+    /// Appends an entry, if this replica is the leader. Returns the entry's index and term.
     pub fn propose(&mut self, data: Vec<u8>) -> Result<(LogIndex, Term), ProposeError> {
         either!(self, it => it.propose(data))
     }
@@ -104,7 +104,7 @@ impl Engine {
         }
     }
 
-    /// Appends a change of the configuration; `result` is what it leads to.
+    /// Appends a configuration change; `result` is the configuration that it leads to.
     pub(crate) fn propose_change(
         &mut self,
         change: ConfChangeV2,
@@ -156,7 +156,7 @@ impl Engine {
         either!(self, it => it.applied(index));
     }
 
-    /// The state was switched to the snapshot that was handed out last.
+    /// Notes that the state machine has installed the snapshot that was handed out last.
     pub fn installed(&mut self) {
         match self {
             Engine::Raft(raft) => raft.installed(),
@@ -172,7 +172,7 @@ impl Engine {
         }
     }
 
-    /// Messages to this peer are being lost.
+    /// Notes that messages to this peer are being lost.
     pub fn unreachable(&mut self, peer: NodeId) {
         match self {
             Engine::Raft(raft) => raft.unreachable(peer),
@@ -205,7 +205,7 @@ impl Engine {
         either!(self, it => it.start_log_reads())
     }
 
-    /// A page was read.
+    /// Delivers a page of entries that was read from the log store.
     pub fn end_log_read(&mut self, first: LogIndex, entries: Vec<Entry>) {
         either!(self, it => it.end_log_read(first, entries));
     }
@@ -215,7 +215,7 @@ impl Engine {
         either!(self, it => it.set_unloaded(sizes));
     }
 
-    /// A snapshot was sent, or could not be.
+    /// Reports whether a snapshot was sent successfully.
     pub fn snapshot_sent(&mut self, to: NodeId, ok: bool) {
         match self {
             Engine::Raft(raft) => raft.snapshot_sent(to, ok),
@@ -223,7 +223,7 @@ impl Engine {
         }
     }
 
-    /// Did a follower need a snapshot that there is not, since the last call?
+    /// Whether a follower has needed a snapshot that does not exist, since the last call.
     pub(crate) fn take_snapshot_wanted(&self) -> bool {
         match self {
             Engine::Raft(raft) => raft.take_snapshot_wanted(),
@@ -310,7 +310,7 @@ impl Engine {
         either!(self, it => it.configuration())
     }
 
-    /// The entry (or snapshot) by which it came into force.
+    /// The index of the entry (or snapshot) that brought the current configuration into force.
     pub(crate) fn configuration_index(&self) -> LogIndex {
         either!(self, it => it.configuration_index())
     }
@@ -324,7 +324,7 @@ impl Engine {
         }
     }
 
-    /// The voter, other than this replica, that has most of the log, of those that `may` lead.
+    /// The voter with the longest log, among the other voters for which `may` holds.
     pub(crate) fn furthest_voter(&self, may: impl Fn(NodeId) -> bool) -> Option<NodeId> {
         match self {
             Engine::Raft(raft) => raft.furthest_voter(may),

@@ -17,13 +17,13 @@ use crate::types::{LogIndex, NodeId, Term};
 /// The actions that the engine requests.
 #[derive(Debug, Default)]
 pub struct EngineReady {
-    /// Safe to send now.
+    /// Messages that are safe to send now.
     pub messages: Vec<Message>,
-    /// Safe to send now, with their files.
+    /// Snapshot messages that are safe to send now, with their files.
     pub snapshots: Vec<SendSnapshot>,
     /// Batches to write, in order.
     pub persist: Vec<Persist>,
-    /// Committed and durable here, in order.
+    /// Entries that are committed and locally durable, in order.
     pub committed: Vec<CommittedEntry>,
     /// A snapshot to install after `committed`.
     pub install: Option<InstallSnapshot>,
@@ -169,8 +169,8 @@ impl RaftEngine {
         self.note_members();
     }
 
-    /// A leader that is not a voter any more stops leading at once, because raft-rs counts on its
-    /// progress; the best of the others is told to campaign without waiting.
+    /// Makes a leader that is no longer a voter step down at once, because raft-rs relies on its progress. The most
+    /// up-to-date voter is told to campaign without waiting.
     fn step_down_if_not_voter(&mut self) {
         let id = self.node.raft.id;
         if self.node.raft.state != StateRole::Leader
@@ -186,7 +186,7 @@ impl RaftEngine {
         self.node.raft.become_follower(term, raft::INVALID_ID);
     }
 
-    /// The voter, other than this replica, that has most of the log, of those that `may` lead.
+    /// The voter with the longest log, among the other voters for which `may` holds.
     pub(crate) fn furthest_voter(&self, may: impl Fn(NodeId) -> bool) -> Option<NodeId> {
         let prs = self.node.raft.prs();
         let voters = self.configuration.voters.iter().copied();
@@ -206,7 +206,7 @@ fn position_of(snapshot: &raft::eraftpb::Snapshot) -> LogPosition {
     LogPosition { index: LogIndex(metadata.index), term: Term(metadata.term) }
 }
 
-/// Messages whose configuration cannot be read never reach raft-rs.
+/// Converts a snapshot from raft-rs. Its configuration is readable, because other snapshots never reach raft-rs.
 fn install_of(snapshot: &raft::eraftpb::Snapshot) -> InstallSnapshot {
     InstallSnapshot {
         position: position_of(snapshot),

@@ -66,8 +66,8 @@ impl RaftEngine {
     }
 }
 
-/// The progress of a follower. Only a replicating one has appends in flight. The number of them
-/// that each acknowledged index would free identifies them.
+/// Hashes a follower's progress. Only a replicating follower has appends in flight; they are identified by how many of
+/// them each acknowledged index would free.
 fn fingerprint_progress(progress: &Progress, hasher: &mut impl Hasher) {
     (progress.matched, progress.next_idx, progress.state as u8, progress.paused).hash(hasher);
     (progress.pending_snapshot, progress.pending_request_snapshot).hash(hasher);

@@ -25,25 +25,26 @@ const OFFER: &[u8] = b"offer";
 const PROBE: &[u8] = b"probe";
 const ECHO: &[u8] = b"echo";
 const ACCEPT: &[u8] = b"accept";
-/// The additional field of an answer to a heartbeat by which a follower says that it should not lead.
+/// Number of the extra protobuf field in a heartbeat response by which a follower says that it should not lead.
 const UNFIT_FIELD: u32 = 1_001;
 
 /// The factor by which the other voters must be faster than the leader.
 const SPEEDUP_MIN: usize = 4;
-/// With more uncommitted bytes, a late commit is due to the load, which another leader would get too.
+/// Limit on uncommitted bytes for a light load. Above it, slow commits are due to load, which another leader would get
+/// too.
 const LIGHT_LOAD_BYTES: usize = 256 << 10;
 /// Ticks in which a leader with working links answers.
 const ANSWER_TICKS: usize = 2;
-/// Election timeouts after a handover in which the balancing of leaders does not undo it.
+/// Number of election timeouts after a handover during which leader balancing does not undo it.
 const REST_TIMEOUTS: usize = 120;
 
-/// One replica's part in handovers.
+/// One replica's state for handovers, by which a slow leader passes leadership on.
 #[derive(Debug, Default)]
 pub(super) struct Handover {
     ticks: usize,
     /// On a leader: the uncommitted ends of its log, with the tick at which each was first seen.
     uncommitted: VecDeque<(LogIndex, usize)>,
-    /// On a leader: the tick of its last offer in this term.
+    /// On a leader: the tick of its last offer to step down in this term.
     offered: Option<usize>,
     trial: Option<Trial>,
     /// The tick at which this follower stops waiting for the handover that it has accepted.
@@ -53,19 +54,19 @@ pub(super) struct Handover {
     unfit: BTreeMap<NodeId, usize>,
 }
 
-/// A follower's measurement for an offer.
+/// After a slow leader offers to step down, a follower times the other voters to learn whether it would lead faster.
 #[derive(Debug)]
 struct Trial {
     started: usize,
     /// The ticks that a round trip and a write may take together.
     delay_max: usize,
     fast: BTreeSet<NodeId>,
-    /// Does this voter have the longest log of those, or the lowest id among equal logs?
+    /// Whether this voter has the longest log of the `fast` voters; the lowest id wins a tie.
     is_first: bool,
 }
 
 impl Handover {
-    /// The term or the role has changed.
+    /// Resets the state after a change of term or role.
     pub(super) fn reset(&mut self) {
         *self =
             Handover { ticks: self.ticks, rests_until: self.rests_until, ..Handover::default() };
@@ -132,7 +133,7 @@ impl RaftEngine {
         }
     }
 
-    /// Looks at each message before raft-rs does, which gets no message of a handover.
+    /// Inspects each message before raft-rs does. Handover messages never reach raft-rs.
     pub(super) fn track_handover(&mut self, message: &Message) {
         let from = NodeId(message.from);
         if message.term != self.term().0 || !self.configuration.voters.contains(&from.0) {

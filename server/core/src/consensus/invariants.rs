@@ -11,7 +11,7 @@ use super::log_cache::LogCache;
 use super::raft_engine::RaftEngine;
 use crate::replica::Persist;
 
-/// The state at the last output.
+/// The state at the engine's last output, against which the next output is checked.
 #[derive(Debug)]
 pub(super) struct Invariants {
     term: u64,
@@ -19,7 +19,7 @@ pub(super) struct Invariants {
     committed: u64,
     /// The last entry that went to the state machine, alone or in a snapshot.
     handed_out: u64,
-    /// The last index, if the replica led in `term`.
+    /// The last log index, if the replica was leader in `term`.
     led_up_to: Option<u64>,
     /// The term and the vote that went to the log store last.
     stored_vote: (u64, u64),
@@ -101,7 +101,8 @@ impl Invariants {
 }
 
 impl RaftEngine {
-    /// A replica that waits for a state keeps its log as it is; see `repair_state.rs`.
+    /// Asserts that a replica which waits for a snapshot of its lost state leaves its log unchanged; see
+    /// `repair_state.rs`.
     pub(super) fn assert_repair(&self, out: &EngineReady) {
         if self.invariants.is_some() && self.repair.held_commit.is_some() {
             let role = self.node.raft.state;
@@ -115,7 +116,7 @@ impl RaftEngine {
     }
 }
 
-/// Votes, acknowledgements and entries leave only in a term that a restart would find.
+/// Asserts that votes, acknowledgements and entries are sent only in a term that is durable.
 fn assert_message(message: &Message, durable_term: u64) {
     let is_promise = match message.get_msg_type() {
         MessageType::MsgRequestVoteResponse | MessageType::MsgAppendResponse => !message.reject,

@@ -33,8 +33,8 @@ use crate::types::{LogIndex, NodeId, Term};
 
 /// Approximate size of an entry in addition to its data.
 const ENTRY_BYTES: u64 = 96;
-/// Reads of the log store that may be in progress, and pages that are kept from them. A follower
-/// without a slot is served after the next heartbeat.
+/// Maximum number of concurrent log store reads, and of pages cached from them. A follower without a slot is served
+/// after the next heartbeat.
 const READS_MAX: usize = 4;
 
 /// Entries after `base` of one group.
@@ -44,9 +44,9 @@ pub struct LogCache {
     /// The recovered hard state, which raft-rs reads once.
     pub(super) hard_state: HardState,
     outline: LogOutline,
-    /// The last ones, without gaps.
+    /// The most recent entries, without gaps.
     entries: VecDeque<Entry>,
-    /// Earlier ones that were read from the log store, each page without gaps.
+    /// Pages of earlier entries that were read from the log store, each without gaps.
     pages: VecDeque<VecDeque<Entry>>,
     /// The changes of the configuration among the entries that are not in memory.
     changes: BTreeMap<u64, Entry>,
@@ -55,7 +55,7 @@ pub struct LogCache {
     reads: RefCell<Vec<Read>>,
     /// The newest snapshot that can be sent.
     snapshot: Option<(LogPosition, Configuration)>,
-    /// Did raft-rs ask for a snapshot that there is not?
+    /// Whether raft-rs has asked for a snapshot that does not exist.
     snapshot_wanted: Cell<bool>,
     /// The learners of the current configuration, and its index.
     learners: (Vec<u64>, LogIndex),
@@ -64,11 +64,11 @@ pub struct LogCache {
 /// Entries that raft-rs asked for and that are not in memory.
 #[derive(Debug)]
 struct Read {
-    /// The first of them.
+    /// The index of the first wanted entry.
     first: u64,
-    /// By which raft-rs knows what it wanted them for.
+    /// The context that tells raft-rs why it asked for the entries.
     context: GetEntriesContext,
-    /// Was the log store asked?
+    /// Whether the read was requested from the log store.
     started: bool,
 }
 
@@ -230,7 +230,7 @@ impl LogCache {
         is_new
     }
 
-    /// Did raft-rs ask for a snapshot that there is not, since the last call?
+    /// Whether raft-rs has asked for a snapshot that does not exist, since the last call.
     pub(crate) fn take_snapshot_wanted(&self) -> bool {
         self.snapshot_wanted.take()
     }
@@ -253,8 +253,8 @@ impl LogCache {
         Some(self.base())
     }
 
-    /// Leaves entries to the log store alone, the oldest first and none after `last`, until so many
-    /// bytes are free. Returns how many are.
+    /// Evicts entries from memory, oldest first and none after `last`, until `bytes` are freed. Returns the bytes
+    /// freed.
     pub(crate) fn leave_out(&mut self, last: u64, bytes: u64) -> u64 {
         if bytes == 0 {
             return 0;
@@ -312,7 +312,7 @@ impl LogCache {
         self.last() - self.entries.len() as u64
     }
 
-    /// Entries in memory from this one on, if it is there.
+    /// The entries in memory from `first` on; `None` if that entry is not in memory.
     fn from(&self, first: u64) -> Option<impl Iterator<Item = &Entry>> {
         let mut places = self.pages.iter().chain([&self.entries]);
         places.find_map(|place| {

@@ -9,9 +9,9 @@ use crate::types::{LogIndex, Term};
 #[derive(Debug)]
 pub(super) struct LogOutline {
     base: LogPosition,
-    /// The end of each entry in bytes, counted from some point before the base.
+    /// The cumulative size up to the end of each entry, counted from some point before the base.
     ends: VecDeque<u64>,
-    /// The same for the base.
+    /// The cumulative size up to the base, on the same scale as `ends`.
     start: u64,
     /// Terms and the first entry of each, ascending. The first one may begin before the log does.
     terms: VecDeque<(u64, Term)>,
@@ -72,7 +72,7 @@ impl LogOutline {
         self.end_of(last).saturating_sub(self.end_of(index))
     }
 
-    /// The bytes up to the end of this entry, or of the next one that is here.
+    /// The cumulative size up to the end of this entry, or of the nearest one in the outline.
     fn end_of(&self, index: u64) -> u64 {
         match index.min(self.last()).checked_sub(self.base.index.0 + 1) {
             Some(place) => self.ends[place as usize],

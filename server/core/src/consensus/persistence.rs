@@ -22,7 +22,7 @@ use crate::types::PersistNumber;
 pub(super) struct PendingReady {
     /// The last batch that it waits for.
     pub(super) number: PersistNumber,
-    /// raft-rs' number.
+    /// The number that raft-rs gave to the ready.
     pub(super) ready: u64,
     pub(super) has_writes: bool,
     /// The replica's term at that time.
@@ -31,14 +31,14 @@ pub(super) struct PendingReady {
     pub(super) last_entry: Option<(u64, u64)>,
     /// The snapshot that it resets the log to.
     pub(super) reset: Option<u64>,
-    /// These leave when it is durable.
+    /// Messages to send once the ready is durable.
     pub(super) messages: Vec<Message>,
 }
 
 /// Readies that became durable.
 #[derive(Debug, Default)]
 pub(super) struct Done {
-    /// raft-rs' number of the last one, and its term.
+    /// The number that raft-rs gave to the last durable ready, and its term.
     pub(super) ready: u64,
     pub(super) term: u64,
     /// The last snapshot that the log was reset to.
@@ -46,7 +46,7 @@ pub(super) struct Done {
     pub(super) messages: Vec<Message>,
 }
 
-/// See the module's head.
+/// The batches on their way to the log store, and the readies that wait for them. See the module documentation.
 #[derive(Debug, Default)]
 pub(super) struct Persistence {
     last_number: u64,
@@ -75,13 +75,13 @@ impl Persistence {
         if self.installing { self.held.push(batch) } else { self.batches.push(batch) }
     }
 
-    /// From now on batches are held back, except for the ones that are returned.
+    /// Holds back all further batches while a snapshot is installed. Returns those that may still be written.
     pub(super) fn hold(&mut self) -> Vec<Persist> {
         self.installing = true;
         std::mem::take(&mut self.batches)
     }
 
-    /// The snapshot is installed.
+    /// Releases the held batches, once the snapshot is installed.
     pub(super) fn release(&mut self) {
         self.installing = false;
         self.batches.append(&mut self.held);
@@ -107,7 +107,7 @@ impl Persistence {
         self.pending.iter_mut().flat_map(|ready| ready.messages.extract_if(.., &is_free)).collect()
     }
 
-    /// Every batch up to `number` is durable.
+    /// Notes that every batch up to `number` is durable. Returns the readies that this completes.
     pub(super) fn done(&mut self, number: PersistNumber) -> Option<Done> {
         assert!(number <= self.last_number(), "batch {} was never handed out", number.0);
         let mut done = None;

@@ -40,15 +40,15 @@ use crate::membership::Configuration;
 use crate::replica::{AppliedState, Persist};
 use crate::types::{LogIndex, NodeId, PersistNumber, Role, Term};
 
-/// Entries of one append message; one entry always fits (bytes).
+/// Maximum size of the entries in one append message, in bytes; one entry always fits.
 pub(super) const APPEND_BYTES_MAX: u64 = 1 << 20;
-/// Append messages to one follower without an answer.
+/// Maximum number of unacknowledged append messages to one follower.
 const APPENDS_INFLIGHT_MAX: usize = 256;
-/// Proposed entries that are not committed yet (bytes); beyond it proposals are refused.
+/// Maximum size of uncommitted entries, in bytes; further proposals are refused.
 pub(super) const UNCOMMITTED_BYTES_MAX: u64 = 64 << 20;
-/// Entries given to the state machine at once (bytes).
+/// Maximum size of the entries given to the state machine at once, in bytes.
 const COMMITTED_BYTES_MAX: u64 = 4 << 20;
-/// A new replica wants any snapshot: one of at least this index.
+/// The snapshot index that a new replica requests, which any snapshot satisfies.
 const ANY_SNAPSHOT: u64 = 1;
 
 /// The configuration of an engine.
@@ -90,12 +90,12 @@ pub struct RaftEngine {
     pub(super) election_ticks: usize,
     pub(super) rng: ChaCha8Rng,
     pub(super) election_timeout: usize,
-    /// Term and role at the last look; a change redraws the election timeout.
+    /// The term and role when they were last checked; a change redraws the election timeout.
     seen: (u64, StateRole),
-    /// Set by a model checker: every draw gives this.
+    /// A fixed election timeout that a model checker sets in place of the random one.
     election_timeout_pinned: Option<usize>,
     pub(super) persistence: Persistence,
-    /// The term that a restart would find.
+    /// The last term that is durable, and so survives a restart.
     pub(super) durable_term: u64,
     /// A commit index that moved and was not written yet. It is written with the next batch,
     /// because a loss does no harm: applied entries are committed, and the rest is learned again.
@@ -103,26 +103,25 @@ pub struct RaftEngine {
     pub(super) unwritten: Option<HardState>,
     /// The commit index that every follower was told.
     announced: u64,
-    /// Messages that may leave.
+    /// Messages that are ready to send.
     pub(super) outbox: Vec<Message>,
-    /// A leader's word to campaign at once, which came before that was possible, and for how many
-    /// ticks it is still good.
+    /// A leader's request to campaign at once that came before this was possible, and the ticks until it expires.
     pub(super) deferred: Option<(Message, usize)>,
-    /// The configuration as of the last entry that changed it and was returned, ...
+    /// The configuration as of the last configuration change that was handed out.
     pub(super) configuration: Configuration,
-    /// ... and that entry's index, or the one of the snapshot that it came with.
+    /// The index of the entry, or of the snapshot, that `configuration` came with.
     pub(super) configuration_index: LogIndex,
     pub(super) repair: RepairState,
     pub(super) search: Search,
     pub(super) storage_wait: StorageWait,
-    /// Ticks for which the election clock stands still, because votes take long to store.
+    /// Ticks for which the election timer is paused, because votes take long to persist.
     pub(super) vote_wait: usize,
     pub(super) handover: Handover,
-    /// See `removal.rs`.
+    /// Whether a leader has told this replica that it was removed; see `removal.rs`.
     pub(super) has_removal_notice: bool,
     /// Granted votes of this election that raft-rs must not count yet, by voter.
     pub(super) held_votes: BTreeMap<u64, Message>,
-    /// None after code outside of the engine had access to raft-rs.
+    /// The state for invariant checks; `None` once code outside of the engine has had access to raft-rs.
     pub(super) invariants: Option<Invariants>,
     pub(super) logger: slog::Logger,
 }
@@ -226,9 +225,9 @@ impl RaftEngine {
         self.after_call();
     }
 
-    /// raft-rs forgets a leader only by campaigning. A learner would name its leader for ever, also
-    /// if it has missed its own removal. A replica that knows of its removal keeps the name, for the
-    /// clients that still come to it.
+    /// Forgets a leader that has gone silent. raft-rs does so only by campaigning, so a learner would name its leader
+    /// for ever, even if it missed its own removal. A replica that knows of its removal keeps the name, for clients
+    /// that still come to it.
     fn forget_silent_leader(&mut self) {
         let is_removed = || !self.is_new() && self.node.raft.prs().get(self.id().0).is_none();
         if self.election_elapsed() >= 2 * self.election_ticks && !is_removed() {
@@ -236,7 +235,7 @@ impl RaftEngine {
         }
     }
 
-    /// A message of a peer. What does not fit is dropped, as a network may.
+    /// Handles a peer's message. An invalid one is dropped, as the network might drop it.
     pub fn message(&mut self, mut message: Message) {
         self.track_removal(&message);
         self.track_handover(&message);
@@ -253,7 +252,7 @@ impl RaftEngine {
         }
     }
 
-    /// Appends an entry, if this replica leads. Returns where.
+    /// Appends an entry, if this replica is the leader. Returns the entry's index and term.
     pub fn propose(&mut self, data: Vec<u8>) -> Result<(LogIndex, Term), ProposeError> {
         if !self.is_leader() {
             return Err(ProposeError::NotLeader);
@@ -280,7 +279,7 @@ impl RaftEngine {
             && self.node.raft.lead_transferee.is_none()
     }
 
-    /// Appends a change of the configuration; `result` is what it leads to.
+    /// Appends a configuration change; `result` is the configuration that it leads to.
     pub(crate) fn propose_change(
         &mut self,
         change: ConfChangeV2,
@@ -331,7 +330,7 @@ impl RaftEngine {
         }
     }
 
-    /// Readies became durable.
+    /// Handles readies that have become durable.
     pub(super) fn on_done(&mut self, done: Done) {
         self.node.on_persist_ready(done.ready);
         self.durable_term = done.term;
@@ -351,7 +350,7 @@ impl RaftEngine {
         self.campaign_if_told();
     }
 
-    /// The state was switched to the snapshot that was handed out last.
+    /// Notes that the state machine has installed the snapshot that was handed out last.
     pub fn installed(&mut self) {
         self.persistence.release();
     }
@@ -361,7 +360,7 @@ impl RaftEngine {
         self.persistence.is_installing()
     }
 
-    /// Messages to this peer are being lost.
+    /// Notes that messages to this peer are being lost.
     pub fn unreachable(&mut self, peer: NodeId) {
         self.node.report_unreachable(peer.0);
         self.after_call();
@@ -385,9 +384,8 @@ impl RaftEngine {
         }
     }
 
-    /// Leaves entries to the log store alone, the oldest first, until so many bytes of memory are
-    /// free, or all that are durable and applied are left out. Returns how many bytes are free.
-    /// A replica with a backlog, or under repair, leaves out unapplied entries too.
+    /// Evicts durable, applied entries from memory, oldest first, until `bytes` are freed or none is left. Returns the
+    /// bytes freed. A replica with a backlog, or under repair, evicts unapplied entries too.
     pub fn leave_log_out(&mut self, bytes: u64) -> u64 {
         let log = &self.node.raft.raft_log;
         // A leader counts the sizes of its uncommitted entries, so it needs more than placeholders.
@@ -405,7 +403,7 @@ impl RaftEngine {
         self.node.mut_store().start_reads(applied)
     }
 
-    /// A page was read.
+    /// Delivers a page of entries that was read from the log store.
     pub fn end_log_read(&mut self, first: LogIndex, entries: Vec<Entry>) {
         if let Some(context) = self.node.mut_store().end_read(first, entries) {
             self.answer_with_page(first);
@@ -414,14 +412,14 @@ impl RaftEngine {
         }
     }
 
-    /// A snapshot was sent, or could not be.
+    /// Reports whether a snapshot was sent successfully.
     pub fn snapshot_sent(&mut self, to: NodeId, ok: bool) {
         let status = if ok { SnapshotStatus::Finish } else { SnapshotStatus::Failure };
         self.node.report_snapshot(to.0, status);
         self.after_call();
     }
 
-    /// Did a follower need a snapshot that there is not, since the last call?
+    /// Whether a follower has needed a snapshot that does not exist, since the last call.
     pub(crate) fn take_snapshot_wanted(&self) -> bool {
         self.node.store().take_snapshot_wanted()
     }
@@ -487,7 +485,7 @@ impl RaftEngine {
         &self.configuration
     }
 
-    /// The entry (or snapshot) by which it came into force.
+    /// The index of the entry (or snapshot) that brought the current configuration into force.
     pub(crate) fn configuration_index(&self) -> LogIndex {
         self.configuration_index
     }
@@ -521,8 +519,8 @@ impl RaftEngine {
         self.node.raft.election_elapsed
     }
 
-    /// The state of raft-rs. The harness has to find a bug that is planted there without the help
-    /// of assertions, so they end.
+    /// Exposes raft-rs to planted bugs. This turns the invariant checks off, so that the harness must find the bug
+    /// without their help.
     #[cfg(feature = "planted-bugs")]
     pub(crate) fn unchecked(&mut self) -> &mut raft::Raft<LogCache> {
         self.invariants = None;
@@ -534,7 +532,7 @@ impl RaftEngine {
         self.node.raft.prs().iter().len() == 0
     }
 
-    /// Keeps raft-rs from using randomness of its own; see the module's head.
+    /// Keeps raft-rs from using randomness of its own; see the module documentation.
     pub(super) fn after_call(&mut self) {
         let now = (self.node.raft.term, self.node.raft.state);
         if now != self.seen {

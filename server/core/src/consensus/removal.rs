@@ -11,7 +11,7 @@ use raft::eraftpb::{Message, MessageType};
 use super::raft_engine::RaftEngine;
 use crate::types::NodeId;
 
-/// The context of a learner's question, and of the notice.
+/// The message context of a learner's query whether it was removed, and of the leader's removal notice.
 const REMOVED: &[u8] = b"removed";
 
 impl RaftEngine {
@@ -51,7 +51,8 @@ impl RaftEngine {
         }
     }
 
-    /// A leader without a change under way has the configuration as of its commit index.
+    /// Sends a removal notice to a peer that is no longer a member. Only a leader with no change in progress does,
+    /// because its configuration is that of its commit index.
     fn tell_if_removed(&mut self, peer: u64) {
         if self.can_change() && !self.configuration.members().contains(&NodeId(peer)) {
             let (commit, commit_term) = self.node.raft.raft_log.commit_info();
@@ -60,7 +61,8 @@ impl RaftEngine {
         }
     }
 
-    /// A notice that is older than this replica's term or log may precede its addition.
+    /// Handles a removal notice. One older than this replica's term or log is ignored: it may precede the replica's
+    /// addition.
     fn take_notice(&mut self, notice: &Message) {
         let raft = &self.node.raft;
         let end = (raft.raft_log.last_term(), raft.raft_log.last_index());

@@ -22,13 +22,13 @@ use crate::log_store::{Cause, LogPosition, Repair, record_members, recorded_memb
 use crate::replica::Persist;
 use crate::types::{LogIndex, NodeId, Term};
 
-/// The context of a refused append by which a replica says that it lost what it had acknowledged.
-/// Its `commit_term` is a number that the leader is asked to repeat, or 0.
+/// The context of a rejected append by which a replica reports that it lost acknowledged entries. Its `commit_term` is
+/// a nonce that the leader is asked to echo, or 0.
 const LOST: &[u8] = b"lost";
 /// The context of a request for a snapshot from a voter that has lost its state but not its vote.
 const STATE_LOST: &[u8] = b"state lost";
 
-/// The part that a replica under repair lacks.
+/// The data that a replica under repair has lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lack {
     State,
@@ -44,7 +44,7 @@ impl Lack {
         }
     }
 
-    /// The lack that a follower reports in this message to its leader.
+    /// The loss that a follower reports to its leader in this message.
     pub(crate) fn reported_in(message: &Message) -> Option<Lack> {
         match &message.context[..] {
             _ if message.get_msg_type() != MessageType::MsgAppendResponse => None,
@@ -59,15 +59,15 @@ impl Lack {
 #[derive(Debug)]
 pub(super) struct RepairState {
     pub(super) mark: Option<Repair>,
-    /// The mark in the last hard state that went to the log store.
+    /// The repair mark in the last hard state that went to the log store.
     written: Option<Repair>,
     /// A term, and the index up to which the log equals that of the term's leader.
     matched: (u64, u64),
-    /// Tells the leader's answers to this process from those to an earlier one. Never 0.
+    /// A nonce that distinguishes the leader's answers to this process from those to an earlier one. Never 0.
     question: u64,
-    /// The commit index of a log that waits for a state; see `repair_state.rs`.
+    /// The commit index of a log that waits for a snapshot of its lost state; see `repair_state.rs`.
     pub(super) held_commit: Option<u64>,
-    /// The snapshot that such a log continues, until the next ready.
+    /// The index of the snapshot that replaced the lost state and that the log continues; kept until the next ready.
     pub(super) continued_snapshot: Option<LogIndex>,
     /// The members that hard states record, and whether the log store lacks a change of them.
     members: Option<Vec<NodeId>>,
@@ -89,7 +89,7 @@ impl RepairState {
         }
     }
 
-    /// A hard state as it goes to the log store. A change of the mark has a write of its own.
+    /// Prepares a hard state for the log store. A change of the repair mark gets a write of its own.
     pub(super) fn for_log(&mut self, mut hard_state: HardState) -> HardState {
         if let Some(mark) = self.written {
             mark.mark(&mut hard_state);
@@ -117,7 +117,7 @@ impl RepairState {
         self.members.as_deref()
     }
 
-    /// The log has changed without an append of the leader.
+    /// Forgets how far the log matches the leader's, after it changed other than by the leader's append.
     pub(super) fn forget_match(&mut self) {
         self.matched = (0, 0);
     }
@@ -133,7 +133,7 @@ pub(super) fn is_for_repair(request: &Message) -> bool {
 }
 
 impl RaftEngine {
-    /// Sets a number that no other process of this replica has used.
+    /// Sets the boot id, a number that no other process of this replica has used.
     pub(crate) fn set_boot(&mut self, boot: u64) {
         self.repair.question = boot.max(1);
     }
@@ -148,7 +148,7 @@ impl RaftEngine {
         self.repair.mark.is_some_and(|mark| mark.cause == Cause::Damage)
     }
 
-    /// Says in a request for a snapshot that it comes from a repair, and names a committed entry.
+    /// Marks a snapshot request as coming from a repair, and names a committed entry in it.
     pub(super) fn qualify_request_for_snapshot(&self, message: &mut Message) {
         if message.get_msg_type() == MessageType::MsgAppendResponse
             && message.request_snapshot != raft::INVALID_INDEX
@@ -159,8 +159,8 @@ impl RaftEngine {
         }
     }
 
-    /// Makes the members in force those that hard states record. A replica that is under repair or
-    /// still reads its log may have returned to an old configuration, and keeps its record.
+    /// Records the current members in future hard states. A replica that is under repair or still reads its log may
+    /// have fallen back to an old configuration, so it keeps its earlier record.
     pub(super) fn note_members(&mut self) {
         let later = self.configuration_index.0 + 1..self.committed().0 + 1;
         let is_outdated = self.log().has_left_out_change(later);
@@ -179,8 +179,8 @@ impl RaftEngine {
         self.note_members();
     }
 
-    /// Adds new members to the last of the batches that leave, so that they are durable before a
-    /// compaction takes their entry. raft-rs must have no ready left.
+    /// Adds new members to the last outgoing batch, so that they are durable before compaction drops their entry.
+    /// raft-rs must have no ready left.
     pub(super) fn store_members(&mut self, batches: &mut [Persist]) {
         if self.repair.has_new_members
             && !self.is_installing()
@@ -259,7 +259,7 @@ impl RaftEngine {
         self.node.raft.raft_log.committed.max(if matched_term == term { index } else { 0 })
     }
 
-    /// Reads an answer to an append. Returns true if it comes from a repair.
+    /// Inspects an append response. Returns true if it comes from a replica under repair.
     pub(super) fn hears_of_loss(&mut self, answer: &Message) -> bool {
         let is_loss = answer.reject && answer.context[..] == *LOST;
         if !is_loss || !self.is_leader() || answer.term != self.node.raft.term {

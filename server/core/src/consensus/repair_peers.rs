@@ -36,7 +36,7 @@ use super::raft_engine::{APPEND_BYTES_MAX, RaftEngine};
 use crate::log_store::{LogPosition, RecoveredLog};
 use crate::types::{LogIndex, NodeId, Term};
 
-/// The context of a question, of a page of entries, and of a snapshot.
+/// The context of the repair messages between peers: a query, a page of entries, or a snapshot.
 const BETWEEN_PEERS: &[u8] = b"repair";
 
 /// A replica's search for its missing data, and its answers to others.
@@ -46,7 +46,7 @@ pub(super) struct Search {
     fragments: Vec<RecoveredLog>,
     /// The members that are asked if none are recorded.
     first_members: Vec<NodeId>,
-    /// Ticks since the last question.
+    /// Ticks since this replica last queried a peer.
     ticks: usize,
     questions: usize,
     /// The peers to which a snapshot is on its way.
@@ -76,7 +76,7 @@ impl RaftEngine {
         self.after_call();
     }
 
-    /// The transfer of a snapshot to this peer has ended, in any way.
+    /// Notes that a snapshot transfer to this peer has ended, successfully or not.
     pub(crate) fn transfer_ended(&mut self, to: NodeId) {
         self.search.sending.remove(&to);
     }
@@ -231,7 +231,7 @@ impl RaftEngine {
         }
     }
 
-    /// Sends a snapshot that reaches `least`. If there is none, one is taken for the next question.
+    /// Sends a snapshot that reaches the index `least`. If there is none, one is taken for the peer's next query.
     fn send_snapshot(&mut self, to: u64, least: u64) {
         if self.node.raft.raft_log.applied() >= least
             && self.configuration.members().contains(&NodeId(to))
@@ -278,8 +278,8 @@ impl RaftEngine {
         self.search.fragments = fragments;
     }
 
-    /// Continues the log with the entries that follow `base`, if the rules in the head of this module
-    /// allow it. Returns whether the log has changed.
+    /// Continues the log with the entries that follow `base`, if the rules in the module documentation allow it.
+    /// Returns whether the log has changed.
     fn adopt(&mut self, base: LogPosition, entries: &[Entry]) -> bool {
         let term = self.node.raft.term;
         let entries = &entries[..entries.partition_point(|entry| entry.term <= term)];
@@ -314,7 +314,7 @@ impl RaftEngine {
         }
     }
 
-    /// A candidate has campaigned with its log and its configuration as they were.
+    /// Makes a candidate step down, because it campaigned with a log and a configuration that have since changed.
     fn stop_campaign(&mut self) {
         let raft = &mut self.node.raft;
         if matches!(raft.state, StateRole::PreCandidate | StateRole::Candidate) {

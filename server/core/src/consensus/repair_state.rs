@@ -22,7 +22,7 @@ use crate::replica::Persist;
 use crate::types::{LogIndex, Term};
 
 impl RaftEngine {
-    /// Is this a member that waits for a snapshot in the place of its lost state?
+    /// Whether this member is waiting for a snapshot to replace its lost state.
     pub(crate) fn has_lost_state(&self) -> bool {
         self.is_new() && self.repair.had_entries()
     }
@@ -36,7 +36,7 @@ impl RaftEngine {
         self.has(last).then(|| self.log().with_placeholders(last.index.0 + 1).collect())
     }
 
-    /// Puts those entries back, if raft-rs has taken the snapshot and emptied its log.
+    /// Restores the entries from `entries_behind_snapshot`, if raft-rs has accepted the snapshot and emptied its log.
     pub(super) fn continue_log(&mut self, kept: Option<Vec<Entry>>) {
         if !self.is_new()
             && let Some(commit) = self.repair.held_commit.take()
@@ -54,8 +54,8 @@ impl RaftEngine {
         }
     }
 
-    /// Lets the log begin behind a snapshot, and returns that change for the log store. Entries that
-    /// were put back are stored already and may be placeholders, so they are removed from `entries`.
+    /// Makes the log begin after a snapshot, and returns that change for the log store. Restored entries are stored
+    /// already and may be placeholders, so they are removed from `entries`.
     pub(super) fn cut_log(&mut self, snapshot: LogPosition, entries: &mut Vec<Entry>) -> Persist {
         let log = self.node.mut_store();
         if self.repair.continued_snapshot.take() == Some(snapshot.index) {

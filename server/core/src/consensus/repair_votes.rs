@@ -20,14 +20,15 @@ use super::raft_engine::RaftEngine;
 use crate::log_store::{Cause, LogPosition};
 use crate::types::{LogIndex, Term};
 
-/// The context of a request for votes. Earlier versions would count a conditional vote in full.
+/// The context by which a vote request says that it understands conditional votes. Earlier versions would count one in
+/// full.
 const ACCEPTS_CONDITIONS: &[u8] = b"conditional";
 /// The contexts of conditional votes.
 const IN_DOUBT: &[u8] = b"doubt";
 const DAMAGED: &[u8] = b"damage";
 
-/// Says in a request for votes that its sender knows conditional ones. A request after a transfer
-/// of leadership has a context already, and gets none.
+/// Marks a vote request as understanding conditional votes. A request after a leadership transfer already has a
+/// context, and is not marked.
 pub(super) fn accept_conditional_votes(message: &mut Message) {
     if is_request(message) && message.context.is_empty() {
         message.context = ACCEPTS_CONDITIONS.into();
@@ -90,7 +91,7 @@ impl RaftEngine {
         }
     }
 
-    /// raft-rs elects the only voter of a group without any message.
+    /// Whether this replica is the only voter, which raft-rs would elect without any message, and so without a repair.
     pub(super) fn would_win_without_repair(&self) -> bool {
         let own = self.id().0;
         let mut voters =

@@ -34,12 +34,12 @@ use crate::types::{LogIndex, NodeId, PersistNumber, Term};
 #[derive(Debug, Clone, Copy, Hash)]
 struct Write {
     number: PersistNumber,
-    /// The last of them.
+    /// The index of the write's last entry.
     last: u64,
     bytes: u64,
 }
 
-/// The only member of a group.
+/// The consensus engine of a group with a single member.
 pub struct SoloEngine {
     id: NodeId,
     term: Term,
@@ -131,7 +131,7 @@ impl SoloEngine {
         Ok((LogIndex(index), self.term))
     }
 
-    /// No other node can commit entries, so the current commit index is right.
+    /// Answers a ReadIndex request. No other node can commit entries, so the current commit index is right.
     pub(super) fn read_index(&mut self, context: Vec<u8>) {
         self.reads.push(context);
     }
@@ -260,8 +260,7 @@ impl SoloEngine {
     }
 }
 
-/// Refuses a group in which others vote or follow, or did when the entries were written that the
-/// state lacks.
+/// Refuses a group that has other voters or learners, or had them when the still unapplied entries were written.
 fn check_alone(
     node: NodeId,
     recovered: &RecoveredLog,

@@ -9,10 +9,10 @@ use raft::eraftpb::{Message, MessageType};
 
 use super::raft_engine::RaftEngine;
 
-/// Election timeouts by which slow storage can lengthen an election.
+/// Maximum number of election timeouts by which slow storage can lengthen an election.
 const VOTE_WAIT_TIMEOUTS_MAX: usize = 8;
 
-/// The time that a node's log and states take for their work, in ticks.
+/// The latency of a node's log store and state stores, in ticks.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct StorageWait {
     /// The age of the oldest unfinished operation.
@@ -22,7 +22,7 @@ pub struct StorageWait {
 }
 
 impl StorageWait {
-    /// Has it lasted as long as followers wait for a silent leader, on average?
+    /// Whether the current wait has lasted as long as the average election timeout.
     pub fn is_stuck(self, election_ticks: usize) -> bool {
         2 * self.current >= 3 * election_ticks
     }
@@ -53,12 +53,13 @@ impl RaftEngine {
         self.tick_handover();
     }
 
-    /// Does the storage of this node not answer?
+    /// Whether this node's storage has stopped responding.
     pub fn is_stuck(&self) -> bool {
         self.storage_wait.is_stuck(self.election_ticks)
     }
 
-    /// A candidate goes on, because its storage may be as slow as the storage of all voters.
+    /// Makes a pre-candidate step down. A full candidate goes on, because all voters' storage may be as slow as its
+    /// own.
     fn stop_pre_vote(&mut self) {
         let raft = &mut self.node.raft;
         if raft.state == raft::StateRole::PreCandidate {

@@ -8,7 +8,7 @@ use crate::types::{GroupId, LogIndex};
 
 use super::{Extent, LogBatch, LogStore, LogStoreError, RecoveredLog};
 
-/// A log that ends with the process.
+/// A log in memory, which is lost when the process exits.
 #[derive(Debug, Default, Clone)]
 pub struct MemoryLogStore {
     groups: BTreeMap<GroupId, RecoveredLog>,

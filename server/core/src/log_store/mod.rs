@@ -49,7 +49,7 @@ pub use segments::{InspectedLog, LogPart};
 /// has its base or one of its entries. It has no configuration and no hard state.
 pub type Fragments = BTreeMap<GroupId, Vec<RecoveredLog>>;
 
-/// A place for the log. Calls block; the driver makes them from a thread of its own.
+/// Storage for the Raft logs of all groups. Calls block; the driver makes them from a dedicated thread.
 pub trait LogStore: Send {
     /// The groups that were bootstrapped here and not removed, ascending.
     fn groups(&mut self) -> Result<Vec<GroupId>, LogStoreError>;
@@ -118,8 +118,8 @@ pub trait LogStore: Send {
     /// Removes a group with its configuration, durably.
     fn remove(&mut self, group: GroupId) -> Result<(), LogStoreError>;
 
-    /// The intact entries of these groups, each from its index on, in the files that were set aside.
-    /// Long fragments are cut. A later call continues behind the entries that the log has by then.
+    /// The intact entries of these groups, each from the given index on, in the damaged files that were set aside. Long
+    /// fragments are truncated; a later call continues after the entries that the log has by then.
     fn fragments(&mut self, _wanted: BTreeMap<GroupId, LogIndex>) -> Fragments {
         Fragments::new()
     }
@@ -143,7 +143,7 @@ pub struct Scrubbed {
     pub is_pass_complete: bool,
     /// Whether damage was found and logged.
     pub found_damage: bool,
-    /// The state in which the call has left the files that it has read.
+    /// The condition of the files that the call has read.
     pub condition: crate::medium::Condition,
 }
 
@@ -234,12 +234,12 @@ impl RecoveredLog {
 /// The log store failed, contains invalid data, or refused a request.
 #[derive(Debug, thiserror::Error)]
 pub enum LogStoreError {
-    /// The file system failed. What was being written is in doubt, and was not acknowledged.
+    /// A file operation failed. The data being written may or may not be on disk, and was not acknowledged.
     #[error("{what} {}: {source}\nhint: {}", path.display(), hint(source))]
     Io {
         /// The operation, as a verb phrase.
         what: &'static str,
-        /// On which file or directory.
+        /// The file or directory on which the operation failed.
         path: PathBuf,
         /// The error of the operating system.
         source: io::Error,
@@ -251,7 +251,7 @@ pub enum LogStoreError {
              replaced; for the only node, run `recover` on its data directory, or restore a backup", path.display()
     )]
     Damaged {
-        /// The file in which it shows.
+        /// The file in which the damage was found.
         path: PathBuf,
         /// The position in the file.
         offset: u64,
@@ -268,7 +268,7 @@ pub enum LogStoreError {
     Missing {
         /// The group.
         group: GroupId,
-        /// The first one that is missing.
+        /// The index of the first missing entry.
         index: u64,
         /// The directory of the log.
         directory: PathBuf,
@@ -319,7 +319,7 @@ impl Extent {
         base
     }
 
-    /// The extent after this batch. Refuses what cannot follow, before it can reach the disk.
+    /// The extent after this batch. Rejects a batch that does not continue the log, before it can reach the disk.
     fn after(self, batch: &LogBatch) -> Result<Extent, LogStoreError> {
         let mut extent = match batch.reset {
             Some(base) => Extent { base, last: base.index.0 },

@@ -14,7 +14,7 @@ const TARGET_INDEX: u32 = 101;
 const TARGET_TERM: u32 = 102;
 const IS_DAMAGE: u32 = 103;
 
-/// A log has to be completed from the peers.
+/// The mark in a hard state that says that the log must be completed from the peers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Repair {
     /// The replica has acknowledged nothing beyond this position. If the end of the lost log is
@@ -27,14 +27,14 @@ pub struct Repair {
 /// The reason why entries may be missing from a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Cause {
-    /// A power loss explains it, and so does damage.
+    /// Either a power loss or damage could explain the missing entries.
     Doubt,
     /// Synced data is gone.
     Damage,
 }
 
 impl Repair {
-    /// The repair of a log that ended anywhere in this term or before it.
+    /// A repair for a log whose lost end may be anywhere up to the end of this term.
     pub(crate) fn up_to_end_of(term: Term, cause: Cause) -> Repair {
         Repair { target: LogPosition { index: LogIndex(u64::MAX), term }, cause }
     }
@@ -63,7 +63,7 @@ impl Repair {
         [TARGET_INDEX, TARGET_TERM, IS_DAMAGE].into_iter().for_each(|field| fields.remove(field));
     }
 
-    /// A repair that includes an unfinished one.
+    /// Merges this repair with an earlier, unfinished one.
     pub(crate) fn including(self, earlier: Option<Repair>) -> Repair {
         let Some(earlier) = earlier else { return self };
         let target = if earlier.is_covered_by(self.target) { self.target } else { earlier.target };

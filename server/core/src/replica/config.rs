@@ -42,12 +42,12 @@ pub struct ReplicaConfig {
     pub logger: slog::Logger,
 }
 
-/// Limits that trigger snapshots, and the part of the log that is kept behind them.
+/// Thresholds that trigger a snapshot, and how much of the log is kept before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CompactionConfig {
-    /// A snapshot is taken after this many applied entries ...
+    /// A snapshot is taken after this many applied entries.
     pub snapshot_entries: u64,
-    /// ... or after this many bytes of them.
+    /// A snapshot is taken after this many bytes of applied entries.
     pub snapshot_bytes: u64,
     /// Entries that are kept behind a snapshot, for followers that are slightly behind.
     pub tail_entries: u64,

@@ -11,7 +11,7 @@ use super::leases::Leases;
 use super::members::Members;
 use super::proposals::Proposals;
 use super::reads::{Purpose, Reads};
-use super::recovery::{FittingLog, fit};
+use super::recovery::{ConsistentLog, fit};
 use super::repairs::{Reports, Start};
 use super::session_expiry::SessionExpiry;
 use super::snapshots::Snapshots;
@@ -39,7 +39,7 @@ pub struct Replica {
     pub(super) session_expiry: SessionExpiry,
     pub(super) versions: Versions,
     pub(super) reports: Reports,
-    /// Does it wait for a snapshot in the place of its lost state?
+    /// Whether the replica is waiting for a snapshot to replace its lost state.
     pub(super) lacks_state: bool,
     pub(super) start: Start,
     pub(super) applied: LogIndex,
@@ -48,8 +48,8 @@ pub struct Replica {
     seen: Seen,
 }
 
-/// The members' status that was returned last. It is computed at each tick and after a change of
-/// the group only, because the status is read far more often.
+/// A cache of the members' status. It is recomputed only at each tick and after a change of the group, because the
+/// status is read far more often.
 #[derive(Debug, Default)]
 struct Seen {
     key: (Option<NodeId>, Term, LogIndex),
@@ -65,7 +65,7 @@ impl Replica {
         state: &AppliedState,
     ) -> Result<Replica, ReplicaError> {
         let fitting = if config.engine == EngineKind::Raft && state.position.index.0 == 0 {
-            FittingLog { log: recovered, reset: false }
+            ConsistentLog { log: recovered, reset: false }
         } else {
             fit(recovered, state)?
         };
@@ -271,7 +271,7 @@ impl Replica {
         self.engine.has_unannounced_commit()
     }
 
-    /// Asks for a new snapshot, in the place of one that is damaged.
+    /// Asks for a new snapshot to replace a damaged one.
     pub fn want_snapshot(&mut self) {
         self.snapshots.want();
     }
@@ -456,7 +456,7 @@ impl Replica {
         (self.engine.leader(), self.engine.term(), self.engine.configuration_index())
     }
 
-    /// The state of raft-rs, which no input can spoil.
+    /// Exposes raft-rs to planted bugs, which corrupt its state in ways that no input can.
     #[cfg(feature = "planted-bugs")] // hook of server/planted-bugs
     pub fn raft(&mut self) -> Option<&mut raft::Raft<impl raft::Storage>> {
         match &mut self.engine {

@@ -45,7 +45,7 @@ pub struct Persist {
     pub entries: Vec<eraftpb::Entry>,
     /// The last entry that may be compacted.
     pub compact: Option<LogPosition>,
-    /// Must the batch be durable before it is reported? If not, losing it does no harm.
+    /// Whether the batch must be synced before it is reported as persisted. If not, losing it does no harm.
     pub must_sync: bool,
 }
 
@@ -147,7 +147,7 @@ pub enum Rejection {
     /// Leadership is being handed over, or too much is not committed yet.
     #[error("too many requests are waiting")]
     Busy,
-    /// As much waits, or is kept, as is allowed.
+    /// A limit on waiting requests or on stored items is reached.
     #[error("the limit {limit} of {max} is reached")]
     AtLimit {
         /// The name of the limit, such as `proposals`.
@@ -155,7 +155,7 @@ pub enum Rejection {
         /// The value of the limit.
         max: u64,
     },
-    /// Another leader's entry was committed at its index.
+    /// Another leader's entry was committed at the proposal's index.
     #[error("the log entry was overwritten")]
     Overwritten,
     /// Leadership was lost before the outcome was known.
@@ -164,7 +164,7 @@ pub enum Rejection {
     /// The request timed out.
     #[error("no answer in time")]
     Timeout,
-    /// A member does not know the command yet.
+    /// A member's version does not support the command yet.
     #[error(
         "a member of the group has an older version, which does not know this\n\
          hint: bring all nodes to the same version, and run `finish-upgrade` on each"

@@ -7,7 +7,7 @@ use super::leases::ticks;
 use crate::command::{Command, LogCommand};
 
 impl Replica {
-    /// Records the number of open sessions. Until then the replica takes them for many.
+    /// Records the number of open sessions. Until the first call, the replica assumes that they are near the limit.
     pub fn set_open_sessions(&mut self, count: u64) {
         self.session_expiry.is_near_limit = count >= self.config.sessions_max / 2;
     }

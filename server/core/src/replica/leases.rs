@@ -31,11 +31,11 @@ use std::time::Duration;
 use crate::state_machine::LeaseChange;
 use crate::types::Term;
 
-/// Late ticks that a driver may deliver at once.
+/// Maximum number of late ticks that a driver may deliver at once.
 const TICKS_LATE_MAX: u64 = 3;
 /// Ticks after which a revocation that had no effect is proposed again.
 const REPEAT_TICKS: u64 = 50;
-/// Leases that are revoked at one tick. The others wait for the next one.
+/// Maximum number of leases revoked per tick. The others wait for the next one.
 const REVOKES_MAX: usize = 256;
 
 /// A lease that exists.
@@ -62,7 +62,7 @@ pub(super) struct Leases {
 }
 
 impl Leases {
-    /// The leases of a state.
+    /// Tracks the leases that a state machine has granted.
     pub(super) fn new(granted: &[LeaseChange], tick: Duration) -> Leases {
         let (leases, by_due) = (BTreeMap::new(), BTreeSet::new());
         let mut leases = Leases { tick, leases, by_due, leads: None };

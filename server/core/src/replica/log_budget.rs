@@ -11,8 +11,8 @@ use super::core::Replica;
 use crate::log_store::PartlyLoadedLog;
 use crate::types::LogIndex;
 
-/// Size of the entries that are kept for a follower that is down, even if space is short. After a
-/// restart it would otherwise need a snapshot, which takes more space.
+/// Maximum size of the entries that are kept for a follower that is down, even if space is short. After a restart it
+/// would otherwise need a snapshot, which takes more space.
 const DOWN_FOLLOWER_BYTES_MAX: u64 = 4 << 20;
 
 impl Replica {
@@ -38,7 +38,7 @@ impl Replica {
         self.engine.log().bytes()
     }
 
-    /// The part of it that is in memory.
+    /// Size of the part of the log that is in memory, in bytes.
     pub fn log_memory_bytes(&self) -> u64 {
         self.engine.log().memory_bytes()
     }

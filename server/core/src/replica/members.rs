@@ -11,11 +11,11 @@ use super::status::{MemberProgress, MemberRole, MemberStatus};
 use crate::consensus::{Engine, EngineKind};
 use crate::types::{LogIndex, NodeId, RequestId, Term};
 
-/// Requests that may wait at once.
+/// Maximum number of waiting requests to change the members.
 const REQUESTS_MAX: usize = 16;
-/// A learner has caught up when it lacks at most this many entries ...
+/// A learner counts as caught up if it lacks at most this many entries for `CAUGHT_UP_TICKS` ticks.
 const CAUGHT_UP_LAG_MAX: u64 = 512;
-/// ... for this many ticks.
+/// Number of ticks for which a learner must stay within `CAUGHT_UP_LAG_MAX` to count as caught up.
 const CAUGHT_UP_TICKS: u64 = 3;
 
 /// A change of members, and the operator's request that waits for it.
@@ -202,8 +202,7 @@ impl Members {
         (&self.pending, &self.close).hash(hasher);
     }
 
-    /// Refuses a step after which the reachable voters could not commit anything, not even a step
-    /// back.
+    /// Refuses a step after which the reachable voters would have no quorum, not even to undo the step.
     fn keeps_quorum(&self, engine: &Engine, step: &Step, now: u64) -> Result<(), MemberError> {
         let voters = plan::voters_after(engine.configuration(), step);
         let active = voters.iter().filter(|node| self.is_active(engine, **node, now)).count();

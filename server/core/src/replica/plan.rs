@@ -22,7 +22,7 @@ use super::change::{MemberChange, MemberError};
 use crate::membership::Configuration;
 use crate::types::NodeId;
 
-/// Members of a group, at most.
+/// Maximum number of members of a group.
 pub(super) const MEMBERS_MAX: usize = 32;
 
 /// One entry that changes the configuration.

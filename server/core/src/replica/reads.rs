@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 use super::effects::{Rejection, Reply};
 use crate::types::{LogIndex, NodeId, RequestId, Term};
 
-/// ReadIndex batches that may wait for confirmation.
+/// Maximum number of ReadIndex batches that wait for confirmation.
 const BATCHES_MAX: usize = 16;
 
 /// The action after the leader is confirmed and the state machine has caught up.

@@ -16,16 +16,16 @@ use super::config::{AppliedState, ReplicaError};
 use crate::log_store::{LogPosition, RecoveredLog, Repair};
 use crate::types::Term;
 
-/// A log that belongs to its state.
+/// A recovered log that is consistent with the state machine's state.
 #[derive(Debug)]
-pub(super) struct FittingLog {
+pub(super) struct ConsistentLog {
     pub(super) log: RecoveredLog,
     /// Must the log store reset the log to start at its new base?
     pub(super) reset: bool,
 }
 
 /// Compares the log with the state, and resets the log if it is behind an installed snapshot.
-pub(super) fn fit(log: RecoveredLog, state: &AppliedState) -> Result<FittingLog, ReplicaError> {
+pub(super) fn fit(log: RecoveredLog, state: &AppliedState) -> Result<ConsistentLog, ReplicaError> {
     let applied = state.position;
     let (base, last) = (log.base, log.last_index());
     if applied.index < base.index {
@@ -33,10 +33,10 @@ pub(super) fn fit(log: RecoveredLog, state: &AppliedState) -> Result<FittingLog,
     }
     let found = term_at(&log, applied);
     if found == Some(applied.term) {
-        return Ok(FittingLog { log, reset: false });
+        return Ok(ConsistentLog { log, reset: false });
     }
     if state.installed == Some(applied) || Repair::of(&log.hard_state).is_some() {
-        return Ok(FittingLog { log: reset(log, applied), reset: true });
+        return Ok(ConsistentLog { log: reset(log, applied), reset: true });
     }
     Err(match found {
         None => ReplicaError::LogBehindState { applied: applied.index, last },

@@ -15,7 +15,7 @@ use crate::types::{LogIndex, NodeId};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Repairs {
     pub own: Option<Lack>,
-    /// Only a leader knows these.
+    /// The followers under repair, and what each lacks. Only a leader knows them.
     pub followers: BTreeMap<NodeId, Lack>,
     /// The followers that should not lead, for example because their storage is stuck.
     pub unfit: BTreeSet<NodeId>,
@@ -27,7 +27,7 @@ pub(super) struct Start {
     applied: LogIndex,
     /// Local reads are refused until this entry is applied.
     readable_from: LogIndex,
-    /// Is it recorded that data is lost, and is the state built from nothing?
+    /// Whether a loss of data is recorded, and the state is being rebuilt from scratch.
     is_rebuilt: bool,
 }
 
@@ -73,7 +73,7 @@ impl Reports {
 }
 
 impl Replica {
-    /// Has it lost its state, or may its log lack entries that it has acknowledged?
+    /// Whether the replica has lost its state, or its log may lack entries that it has acknowledged.
     pub fn is_under_repair(&self) -> bool {
         self.lack().is_some()
     }
@@ -87,8 +87,8 @@ impl Replica {
         }
     }
 
-    /// Can it do without the files that were set aside? It must be repaired, and have a leader unless
-    /// it is no member. A replica that was told of its removal is never repaired, and needs no files.
+    /// Whether the replica no longer needs the damaged files that were set aside: it is repaired, and has a leader
+    /// unless it is not a member. A replica that was told of its removal is never repaired, and needs no files.
     pub fn is_whole(&self) -> bool {
         let is_member = || self.configuration().members().contains(&self.config.id);
         let follows = self.engine.leader().is_some() && self.applied >= self.start.readable_from;

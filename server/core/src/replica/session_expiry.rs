@@ -18,19 +18,19 @@ use crate::command::LogCommand;
 
 /// Time after which a session may be expired. Clients send keep-alives three times as often.
 const SILENCE_MS: u64 = 60_000;
-/// Revisions that are recorded during this time.
+/// Number of revisions that are sampled within `SILENCE_MS`.
 const MARKS: u64 = 6;
 /// Number of entries at the end of the log that are searched at a start.
 const SEARCHED_MAX: usize = 20_000;
 
-/// The last applied revision at several points in time.
+/// Samples of the applied revision over time, from which the leader tells which sessions are idle.
 #[derive(Debug, Clone, Hash)]
 pub(super) struct SessionExpiry {
-    /// Ticks between two records.
+    /// Ticks between two samples.
     interval: u64,
     /// Tick and revision, ascending.
     marks: VecDeque<(u64, u64)>,
-    /// A revision that was old enough before this replica started.
+    /// A revision that an earlier leader already found old enough for expiry, before this replica started.
     inherited: u64,
     /// May a new session have to replace another one soon?
     pub(super) is_near_limit: bool,
@@ -68,7 +68,7 @@ impl SessionExpiry {
         }
     }
 
-    /// The last revision that is old enough; 0 if there is none.
+    /// The last revision that is old enough for sessions idle since then to expire; 0 if there is none.
     pub(super) fn since(&self, now: u64) -> u64 {
         let past = self.marks.iter().rev().find(|(tick, _)| self.is_past(*tick, now));
         past.map_or(0, |(_, revision)| *revision).max(self.inherited)

@@ -16,7 +16,7 @@ use crate::log_store::LogPosition;
 use crate::membership::Configuration;
 use crate::types::{LogIndex, NodeId, RequestId};
 
-/// Operators' requests that may wait at once.
+/// Maximum number of waiting admin requests for a snapshot.
 const REQUESTS_MAX: usize = 16;
 /// Ticks between a failure and the next attempt.
 const RETRY_TICKS: u64 = 100;
@@ -65,7 +65,7 @@ impl Snapshots {
         None
     }
 
-    /// Takes a snapshot soon, also if there is one of the present state.
+    /// Asks for a snapshot soon, even if there is one of the current state.
     pub(super) fn want(&mut self) {
         self.wanted = true;
     }

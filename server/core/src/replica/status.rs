@@ -49,7 +49,7 @@ impl ReplicaStatus {
 /// The status of a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberStatus {
-    /// Who.
+    /// The member's node id.
     pub node: NodeId,
     /// Its address, `host:port`; empty if the group was started without addresses.
     pub address: String,

@@ -39,7 +39,7 @@ impl Default for Versions {
 }
 
 impl Replica {
-    /// Keeps newer commands than those of this version out of the group's log.
+    /// Keeps commands newer than this version out of the group's log.
     pub fn allow_command_version(&mut self, version: u32) {
         self.versions.own = version.min(COMMAND_VERSION);
     }

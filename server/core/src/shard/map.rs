@@ -12,9 +12,9 @@ use super::ring::VNODES;
 
 /// Version of the encoding.
 pub(crate) const SHARD_MAP_FORMAT: u32 = 1;
-/// Groups of a cluster. Each costs memory, heartbeats and a column of files at every member.
+/// Maximum number of groups in a cluster. Each costs memory, heartbeats and a set of files on every member.
 pub const SHARDS_MAX: u32 = 64;
-/// Points of a group that a map may ask for; more would only cost memory.
+/// Maximum number of virtual nodes per group on the hash ring; more would only cost memory.
 const VNODES_MAX: u32 = 4_096;
 
 /// All groups and their members.
@@ -26,7 +26,7 @@ pub struct ShardMap {
     /// Grows with each change; the greater one of two maps is the newer.
     #[prost(uint64, tag = "2")]
     pub version: u64,
-    /// Points of each group on the ring.
+    /// Number of virtual nodes (points) of each group on the hash ring.
     #[prost(uint32, tag = "3")]
     pub vnodes: u32,
     /// The groups, by id.
@@ -47,8 +47,7 @@ pub struct ShardGroup {
     /// The group.
     #[prost(uint32, tag = "1")]
     pub id: u32,
-    /// The nodes with a replica, ascending. As of the map's version: what the group's own
-    /// configuration says counts.
+    /// The nodes with a replica as of the map's version, ascending. The group's own configuration is authoritative.
     #[prost(uint64, repeated, tag = "2")]
     pub members: Vec<u64>,
     /// The founders with their addresses, `host:port`; empty for a group of the first map.
@@ -81,7 +80,7 @@ pub enum ShardMapError {
 }
 
 impl ShardMap {
-    /// The map of a new cluster: so many groups, from 0, over all nodes.
+    /// The map of a new cluster: `shards` groups, numbered from 0, spread over all nodes.
     pub fn first(nodes: &BTreeSet<NodeId>, shards: u32) -> ShardMap {
         let groups = (0..shards).map(GroupId).collect();
         let placement = place(&Placement::new(), nodes, &groups, REPLICAS_MAX);
@@ -126,7 +125,7 @@ impl ShardMap {
         self.encode_to_vec()
     }
 
-    /// From bytes. Refuses what no [`ShardMap::encode_map`] of a good map gives.
+    /// Decodes a map. Refuses bytes that [`ShardMap::encode_map`] cannot produce from a valid map.
     pub fn decode_map(bytes: &[u8]) -> Result<ShardMap, ShardMapError> {
         let map = ShardMap::decode(bytes)?;
         if map.format != SHARD_MAP_FORMAT {

@@ -25,7 +25,7 @@ use super::placement::{Placement, REPLICAS_MAX, place};
 use super::ring::{NoGroups, Ring, Segment};
 use crate::types::{GroupId, NodeId};
 
-/// A group is being added.
+/// The addition of a group, during which keys migrate to it.
 #[derive(Clone, PartialEq, Eq, Hash, Message)]
 pub struct Migration {
     /// The version of the map that identifies the migration's steps. Groups ignore steps with an
@@ -38,7 +38,7 @@ pub struct Migration {
     /// The current stage.
     #[prost(enumeration = "MigrationStage", tag = "3")]
     pub stage: i32,
-    /// The groups whose keys are there already.
+    /// The source groups whose keys have already moved to the new group.
     #[prost(uint32, repeated, tag = "4")]
     pub moved: Vec<u32>,
     /// The number of keys that were moved.
@@ -53,7 +53,7 @@ pub struct Migration {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum MigrationStage {
-    /// The members of the new group make room for it. It has no keys.
+    /// The members of the new group create their replicas. It has no keys yet.
     Creating = 0,
     /// Keys move to the new group, from one source after the other. Sessions are opened in it too.
     Moving = 1,
@@ -77,13 +77,13 @@ pub struct Source {
 /// The reason why no group can be added now.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AddGroupError {
-    /// Another one is being added.
+    /// Another group is being added.
     #[error("group {group} is being added\nhint: wait until it is done; `ctl group list` shows it")]
     UnderWay {
         /// The group.
         group: u32,
     },
-    /// There are too many.
+    /// The cluster already has the maximum number of groups.
     #[error("a cluster has at most {SHARDS_MAX} groups")]
     TooMany,
 }
@@ -123,7 +123,7 @@ impl ShardMap {
         Ok(ShardMap { migration: Some(migration), ..self.next() })
     }
 
-    /// The map of another stage.
+    /// The map with the migration at another stage.
     pub fn at(&self, stage: MigrationStage) -> ShardMap {
         let mut next = self.next();
         if let Some(migration) = &mut next.migration {
@@ -132,7 +132,7 @@ impl ShardMap {
         next
     }
 
-    /// The map after all keys of a group that move have moved.
+    /// The map after the source group `from` has moved all its leaving keys.
     pub fn moved(&self, from: GroupId, keys: u64) -> ShardMap {
         let mut next = self.next();
         if let Some(migration) = &mut next.migration {
@@ -217,7 +217,7 @@ impl ShardMap {
         Ok(union(&sources.flat_map(|it| it.leaving).collect::<Vec<_>>(), &[]))
     }
 
-    /// The groups that give keys to the one that is being added, ascending; none if none is.
+    /// The groups that give keys to the new group, ascending; empty if no group is being added.
     pub fn sources(&self) -> Result<Vec<Source>, NoGroups> {
         let (ring, next) = (self.ring()?, self.next_ring()?);
         let mut sources: Vec<Source> = Vec::new();
@@ -246,7 +246,7 @@ impl Migration {
         GroupId(self.group.as_ref().map_or(0, |group| group.id))
     }
 
-    /// In words.
+    /// A description of the migration for humans.
     pub fn describe(&self) -> String {
         let group = self.group_id().0;
         let (done, keys) = (self.moved.len(), self.keys);

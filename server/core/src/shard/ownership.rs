@@ -89,7 +89,7 @@ pub fn union(one: &[Segment], other: &[Segment]) -> Vec<Segment> {
     normal(one.iter().chain(other).copied().collect())
 }
 
-/// The same positions, in segments that are ascending, disjoint and as few as possible.
+/// Normalises segments: ascending, disjoint and as few as possible, with the same positions.
 fn normal(mut segments: Vec<Segment>) -> Vec<Segment> {
     segments.sort_unstable();
     let mut merged: Vec<Segment> = Vec::with_capacity(segments.len());

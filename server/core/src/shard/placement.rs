@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::types::{GroupId, NodeId};
 
-/// Replicas of a group, if there are so many nodes: two of five may fail.
+/// Number of replicas of a group, if there are enough nodes: two of five may fail.
 pub const REPLICAS_MAX: usize = 5;
 
 /// The members of each group, ascending.

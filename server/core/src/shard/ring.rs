@@ -9,9 +9,9 @@ use prost::Message;
 
 use crate::types::GroupId;
 
-/// Points of a group. With 64 points the largest of 8 groups has 1.10 times its fair share, and
-/// with one point 2.60 times. With up to 64 groups the largest has at most 1.43 times its share
-/// (see the test). The ring of 64 groups has 4,096 points and still fits into a core's cache.
+/// Number of virtual nodes (points) per group. With 64 points the largest of 8 groups has 1.10 times its fair share,
+/// and with one point 2.60 times. With up to 64 groups the largest has at most 1.43 times its share (see the test). The
+/// ring of 64 groups has 4,096 points and still fits into a core's cache.
 pub(crate) const VNODES: u32 = 64;
 
 const FNV_OFFSET: u64 = 0xcbf2_9ce4_8422_2325;
@@ -35,7 +35,7 @@ pub fn mix(mut bits: u64) -> u64 {
     bits ^ (bits >> 33)
 }
 
-/// A run of positions, both ends included. It never goes over the end of the ring.
+/// A range of positions on the hash ring, both ends included. It never wraps around.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Message)]
 pub struct Segment {
     /// The first position.
@@ -53,7 +53,7 @@ impl Segment {
     }
 }
 
-/// A segment changes hands.
+/// A segment that moves from one group to another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Move {
     /// The positions.
@@ -64,20 +64,20 @@ pub struct Move {
     pub to: GroupId,
 }
 
-/// A ring needs a group, because each key belongs to one.
+/// The error for a ring without groups: each key must belong to one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a ring without groups")]
 pub struct NoGroups;
 
-/// The owner of each position.
+/// The consistent hash ring, which maps each position to a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ring {
-    /// Ascending, not empty. Of two groups at one position the first one counts.
+    /// The virtual nodes, ascending and never empty. Of two groups at one position, the first one wins.
     points: Vec<(u64, GroupId)>,
 }
 
 impl Ring {
-    /// A ring of these groups with so many points each.
+    /// A ring of these groups, each with `vnodes` virtual nodes.
     pub fn new(groups: &BTreeSet<GroupId>, vnodes: u32) -> Result<Ring, NoGroups> {
         let points_of = |group: &GroupId| {
             let group = *group;

@@ -6,7 +6,7 @@ use super::map::{ShardGroup, ShardMap};
 use super::migration::{Migration, MigrationStage};
 use super::ring::{NoGroups, Ring, Segment};
 
-/// Keys of one request belong to several groups.
+/// The error for a request whose keys belong to several groups.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the keys belong to several groups, such as {} and {}", .first.0, .other.0)]
 pub struct SpansGroups {
@@ -16,16 +16,16 @@ pub struct SpansGroups {
     pub other: GroupId,
 }
 
-/// Answers which group a key belongs to, and who its members are.
+/// The routing table: which group a key belongs to, and which nodes are the group's members.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shards {
     map: ShardMap,
     ring: Ring,
-    /// While keys are moving to a new group.
+    /// The state of the migration, while keys are moving to a new group.
     moving: Option<Moving>,
 }
 
-/// Keys are moving to a new group.
+/// The routing state while keys are moving to a new group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Moving {
     to: GroupId,
@@ -34,7 +34,7 @@ struct Moving {
 }
 
 impl Shards {
-    /// From a map that has groups.
+    /// Builds the routing table from a map, which must have groups.
     pub fn new(map: ShardMap) -> Result<Shards, NoGroups> {
         let ring = map.ring()?;
         let moving = match &map.migration {

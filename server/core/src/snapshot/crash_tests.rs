@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use super::files::{Files, names};
 use super::fuse::Fuse;
+use super::retained::SNAPSHOTS_RETAINED;
 use super::tests::{
     NEW, OLD, OPTIONS, content, copy_to, engine_files, offer_of, position, receive,
 };

@@ -8,12 +8,12 @@ use super::meta::FilePosition;
 /// A snapshot cannot be taken, read, received or installed.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
-    /// The file system refused.
+    /// A file operation failed.
     #[error("{what} {}: {source}", path.display())]
     Io {
         /// The operation, as a verb phrase.
         what: &'static str,
-        /// On which file or directory.
+        /// The file or directory on which the operation failed.
         path: PathBuf,
         /// The error of the operating system.
         source: io::Error,
@@ -23,13 +23,13 @@ pub enum SnapshotError {
     Engine {
         /// The operation, as a verb phrase.
         what: &'static str,
-        /// The engine's words.
+        /// The storage engine's error message.
         reason: String,
     },
     /// The offered snapshot is invalid, too large, or does not belong to this group.
     #[error("refused the snapshot: {0}")]
     Refused(String),
-    /// Bytes are not those that were announced or written.
+    /// The bytes differ from those that were announced or written.
     #[error("corrupt snapshot: {0}")]
     Corrupt(String),
     /// A later version of the store wrote the file.
@@ -45,7 +45,7 @@ pub enum SnapshotError {
         /// The format of this build.
         known: u32,
     },
-    /// Bytes came that are not the next ones.
+    /// Bytes arrived out of order.
     #[error("bytes of {found} came where those of {expected} were next")]
     OutOfOrder {
         /// The position of the next bytes.

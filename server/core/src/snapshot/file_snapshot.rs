@@ -15,7 +15,7 @@ use bytes::Bytes;
 
 use crate::log_store::LogPosition;
 use crate::membership::Configuration;
-use crate::removal::Ground;
+use crate::removal::RemovalReason;
 use crate::types::{LogIndex, Term};
 
 use super::error::io;
@@ -29,21 +29,21 @@ pub(super) const FILES: &str = "files";
 /// The name of a snapshot in progress, until its position is known.
 const TAKEN: &str = "taken";
 
-/// Files in a directory of their own.
+/// A snapshot whose files are in a directory of their own.
 #[derive(Debug)]
 pub(super) struct FileSnapshot {
     directory: PathBuf,
     files: Files,
     position: LogPosition,
     configuration: Configuration,
-    /// Locked while the files are read, so that one thread does it.
+    /// The cached metadata with the checksums. Locked while the files are read, so that only one thread reads them.
     described: Mutex<Option<Arc<SnapshotMeta>>>,
     /// Must the directory be removed when this is dropped?
     retired: AtomicBool,
     damaged: AtomicBool,
 }
 
-/// Files that are whole, and do not count yet.
+/// A snapshot whose files are complete, but that is not valid until `finish` renames it.
 pub(super) struct UnfinishedSnapshot {
     files: Files,
     directory: PathBuf,
@@ -59,14 +59,14 @@ impl FileSnapshot {
         checkpoint: impl FnOnce(&Path) -> Result<(LogPosition, Configuration), SnapshotError>,
     ) -> Result<UnfinishedSnapshot, SnapshotError> {
         let directory = with_end(&snapshots.join(TAKEN), UNFINISHED);
-        files.remove(&directory, Ground::Unfinished)?;
+        files.remove(&directory, RemovalReason::Unfinished)?;
         files.create_directory(&directory)?;
         let (position, configuration) = checkpoint(&directory.join(FILES))?;
         let meta = SnapshotMeta { position, configuration, files: Vec::new() };
         Ok(UnfinishedSnapshot { files: files.clone(), directory, meta })
     }
 
-    /// Opens what an earlier process took; none if it is no complete snapshot.
+    /// Opens a snapshot that an earlier process took; `None` if it is incomplete.
     pub(super) fn open(
         files: &Files,
         directory: PathBuf,
@@ -106,7 +106,7 @@ impl FileSnapshot {
 
     /// Removes a damaged snapshot at once, so that its replacement can take its name.
     pub(super) fn remove_replaced(&self) -> Result<(), SnapshotError> {
-        self.files.remove(&self.directory, Ground::Replaced)
+        self.files.remove(&self.directory, RemovalReason::Replaced)
     }
 
     fn note_damage(&self, error: &SnapshotError) {
@@ -138,7 +138,7 @@ impl UnfinishedSnapshot {
         self.meta.position
     }
 
-    /// Gives it a name that counts.
+    /// Makes the snapshot valid by renaming it to its final name.
     pub(super) fn finish(self) -> Result<FileSnapshot, SnapshotError> {
         let UnfinishedSnapshot { files, directory: new, meta } = self;
         files.write_whole(&new.join(META), &meta.to_file())?;
@@ -149,7 +149,7 @@ impl UnfinishedSnapshot {
 
     /// Removes the snapshot.
     pub(super) fn remove(self) -> Result<(), SnapshotError> {
-        self.files.remove(&self.directory, Ground::Unfinished)
+        self.files.remove(&self.directory, RemovalReason::Unfinished)
     }
 }
 
@@ -223,7 +223,7 @@ fn name_of(position: LogPosition) -> String {
     format!("{}-{}", position.index, position.term)
 }
 
-/// The position that a directory's name tells.
+/// Parses the log position from the name of a snapshot's directory.
 pub(super) fn directory_position(directory: &Path) -> Option<LogPosition> {
     let (index, term) = directory.file_name()?.to_str()?.split_once('-')?;
     Some(LogPosition { index: LogIndex(index.parse().ok()?), term: Term(term.parse().ok()?) })

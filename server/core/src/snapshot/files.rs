@@ -13,13 +13,13 @@ use super::error::io;
 #[cfg(test)]
 use super::fuse::Fuse;
 use crate::log_store::LogPosition;
-use crate::removal::{self, Ground};
+use crate::removal::{self, RemovalReason};
 
-/// Ends of names of what is not finished, and of what is being removed. A start removes both.
+/// Name suffixes of unfinished files, and of files being removed. A start deletes both kinds.
 pub(super) const UNFINISHED: &str = ".new";
 pub(super) const REMOVED: &str = ".old";
 
-/// Performs changes, one step at a time. Tests make it stop at any step.
+/// Performs file system changes one step at a time, so that tests can simulate a crash at any step.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Files {
     #[cfg(test)]
@@ -100,7 +100,7 @@ impl Files {
         self.sync_directory(parent)
     }
 
-    /// Writes a file such that it is whole, or as it was before.
+    /// Writes a file atomically: after a crash it is either complete or unchanged.
     pub(super) fn write_whole(&self, path: &Path, bytes: &[u8]) -> Result<(), SnapshotError> {
         let new = with_end(path, UNFINISHED);
         let mut file = removal::create_unfinished(&new).map_err(io("create", &new))?;
@@ -147,7 +147,7 @@ impl Files {
     }
 
     /// Removes a file, or a directory with all that is in it, if it is there.
-    pub(super) fn remove(&self, path: &Path, ground: Ground) -> Result<(), SnapshotError> {
+    pub(super) fn remove(&self, path: &Path, ground: RemovalReason) -> Result<(), SnapshotError> {
         self.step(Step::Remove(path))
             .and_then(|()| removal::remove(path, ground))
             .map_err(io("remove", path))
@@ -155,7 +155,7 @@ impl Files {
 
     /// Removes a file or directory that was replaced. If that fails, the next start does it.
     pub(super) fn discard(&self, path: &Path) {
-        if let Err(error) = self.remove(path, Ground::Replaced) {
+        if let Err(error) = self.remove(path, RemovalReason::Replaced) {
             tracing::warn!("{error}; the next start tries again");
         }
     }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use super::files::{Files, Step};
 
-/// Lets some steps happen, then half of one, then none.
+/// A crash injector: lets some file operations succeed, applies half of the next, and fails all later ones.
 #[derive(Debug)]
 pub(super) struct Fuse(Mutex<State>);
 
@@ -36,7 +36,7 @@ impl Fuse {
         Files { fuse: Some(Arc::clone(self)), check: None }
     }
 
-    /// Were there fewer steps than it would have let happen?
+    /// Whether the injected crash has not happened yet.
     pub(super) fn is_whole(&self) -> bool {
         !self.0.lock().unwrap().blown
     }
@@ -55,7 +55,7 @@ impl Fuse {
         Err(io::Error::other("the process has ended"))
     }
 
-    /// Takes back, last first, what was not made durable.
+    /// Undoes the changes that were not made durable, newest first.
     pub(super) fn lose_power(&self) {
         for volatile in self.0.lock().unwrap().volatile.drain(..).rev() {
             match volatile {
@@ -100,7 +100,7 @@ impl State {
         }
     }
 
-    /// Names and moves in it are there to stay, and what was moved is now known by its new name.
+    /// Makes the creations and renames in a directory durable; pending changes of a renamed file follow its new name.
     fn sync_directory(&mut self, directory: &Path) {
         for volatile in std::mem::take(&mut self.volatile) {
             match volatile {
@@ -122,7 +122,7 @@ impl State {
     }
 }
 
-/// The steps that are not atomic can be seen half done.
+/// Applies half of a step, if the step is not atomic.
 fn half(step: Step<'_>) {
     match step {
         Step::Write(path, bytes) => {

@@ -10,7 +10,7 @@ use crate::types::{LogIndex, Term};
 use super::sealed::{Kind, seal_behind_header, unseal};
 use super::{FilePosition, SnapshotFile, SnapshotLimits, SnapshotMeta};
 
-/// Reads bytes as a snapshot's description: as they are, and with the header that they should have.
+/// Decodes bytes as a snapshot's metadata, both as they are and with a valid header in front.
 pub fn description(bytes: &[u8]) {
     let path = Path::new("META");
     let _ = SnapshotMeta::from_file(path, bytes);

@@ -23,7 +23,7 @@ use prost::Message;
 
 use crate::log_store::LogPosition;
 use crate::membership::Configuration;
-use crate::removal::Ground;
+use crate::removal::RemovalReason;
 use crate::types::{LogIndex, Term};
 
 #[cfg(feature = "rocksdb")]
@@ -42,9 +42,9 @@ const INCOMING: &str = "incoming";
 /// The storage engine's functions that a group's directory needs.
 #[derive(Debug, Clone, Copy)]
 pub struct DirectoryOptions {
-    /// Limits of what is received.
+    /// Limits on received snapshots.
     pub limits: SnapshotLimits,
-    /// A file that every checkpoint of the engine has; what has none is refused.
+    /// The name of a file that every checkpoint of the engine has. A snapshot without it is refused.
     pub landmark: &'static str,
 }
 
@@ -58,15 +58,15 @@ pub struct GroupDirectory {
     staging: FileStaging,
 }
 
-/// Takes the snapshots of a group's successive states, possibly on another thread.
+/// The retained snapshots of a group's current state.
 #[derive(Debug)]
 struct Kept {
-    /// The directory of the state that they are of.
+    /// The number of the state directory that the snapshots were taken from.
     state: u64,
     snapshots: Retained<FileSnapshot>,
 }
 
-/// Takes a snapshot of the state as it was when this was made, or later. One is taken at a time.
+/// Takes one snapshot at a time, possibly on another thread, of the state as of this value's creation or later.
 #[derive(Debug)]
 pub struct SnapshotTaker {
     directory: PathBuf,
@@ -194,7 +194,7 @@ impl GroupDirectory {
         lock(&self.kept).newest_first()
     }
 
-    /// From now on so many snapshots are kept; without this, [`super::SNAPSHOTS_RETAINED`].
+    /// Sets how many snapshots are retained; the default is [`super::SNAPSHOTS_RETAINED`].
     pub fn keep_snapshots(&mut self, count: usize) {
         let surplus = lock(&self.kept).snapshots.keep(count);
         surplus.iter().for_each(|snapshot| snapshot.retire());
@@ -207,7 +207,7 @@ impl GroupDirectory {
         surplus.iter().for_each(|snapshot| snapshot.retire());
     }
 
-    /// Takes a snapshot later.
+    /// A handle that takes a snapshot later.
     pub fn taker(&self) -> SnapshotTaker {
         let kept = lock(&self.kept);
         let damaged = kept.snapshots.newest_first().filter(|snapshot| snapshot.is_damaged());
@@ -261,12 +261,12 @@ impl GroupDirectory {
             installed_term: position.term.0,
         };
         let new = self.path.join(current.directory.to_string());
-        self.files.remove(&new, Ground::Unfinished)?;
+        self.files.remove(&new, RemovalReason::Unfinished)?;
         self.files.rename(received.directory()?, &new)?;
         let opened = match open(&new) {
             Ok(opened) => opened,
             Err(error) => {
-                self.files.remove(&new, Ground::Unfinished)?;
+                self.files.remove(&new, RemovalReason::Unfinished)?;
                 return Err(error);
             }
         };
@@ -361,8 +361,7 @@ fn read_or_create(files: &Files, directory: &Path) -> Result<Current, SnapshotEr
     Ok(current)
 }
 
-/// The complete snapshots in this directory that are no older than the state; what else is there is
-/// removed.
+/// Opens the complete snapshots in this directory that are no older than the state, and removes everything else.
 fn open_snapshots(
     files: &Files,
     directory: &Path,
@@ -373,7 +372,7 @@ fn open_snapshots(
         let path = directory.join(name);
         match FileSnapshot::open(files, path.clone())? {
             Some(snapshot) if Some(snapshot.position()) >= installed => found.push(snapshot),
-            Some(_) | None => files.remove(&path, Ground::Replaced)?,
+            Some(_) | None => files.remove(&path, RemovalReason::Replaced)?,
         }
     }
     found.sort_by_key(FileSnapshot::position);

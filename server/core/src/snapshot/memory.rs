@@ -90,7 +90,7 @@ impl ReceivedSnapshot {
     }
 }
 
-/// Room for one snapshot in memory. Clones share it.
+/// A staging area in memory for one snapshot. Clones share it.
 #[derive(Debug, Clone)]
 pub struct MemoryStaging {
     limits: SnapshotLimits,
@@ -106,7 +106,7 @@ struct Partial {
 }
 
 impl MemoryStaging {
-    /// An empty room.
+    /// An empty staging area.
     pub fn new(limits: SnapshotLimits) -> MemoryStaging {
         MemoryStaging { limits, taken: Arc::default(), partial: Arc::default() }
     }
@@ -132,7 +132,7 @@ impl SnapshotStaging for MemoryStaging {
     }
 }
 
-/// Invariant: both options are full until the sink is finished.
+/// Receives a snapshot into memory. Invariant: both `Option` fields are `Some` until the sink is finished.
 struct MemorySink {
     partial: Option<Partial>,
     keep: Arc<Mutex<Option<Partial>>>,

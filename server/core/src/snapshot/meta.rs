@@ -41,30 +41,30 @@ pub struct SnapshotFile {
 /// A place in a snapshot's files.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FilePosition {
-    /// The file's place in [`SnapshotMeta::files`]; their number means the end.
+    /// The file's index in [`SnapshotMeta::files`]; the number of files means the end.
     pub file: usize,
     /// Bytes from the file's beginning.
     pub offset: u64,
 }
 
-/// Limits of an offer. Beyond them it is refused before a byte is received.
+/// Limits on an offered snapshot. One that exceeds them is refused before a byte is received.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SnapshotLimits {
-    /// Files of a snapshot.
+    /// Maximum number of files.
     pub files_max: usize,
-    /// Bytes of a file's name.
+    /// Maximum length of a file name, in bytes.
     pub name_bytes_max: usize,
-    /// Bytes of all files together.
+    /// Maximum total size of the files, in bytes.
     pub bytes_max: u64,
 }
 
 impl SnapshotLimits {
-    /// Limits for ordinary use: what a disk of today holds.
+    /// The limits in production, which allow a snapshot as large as a typical disk.
     pub const STANDARD: SnapshotLimits =
         SnapshotLimits { files_max: 16_384, name_bytes_max: 64, bytes_max: 1 << 40 };
 }
 
-/// The stored form.
+/// The on-disk form of a `SnapshotMeta`.
 #[derive(Clone, PartialEq, Message)]
 struct StoredMeta {
     #[prost(uint64, tag = "1")]
@@ -83,7 +83,7 @@ impl SnapshotMeta {
         self.files.iter().map(|file| file.bytes).fold(0, u64::saturating_add)
     }
 
-    /// The place behind the last byte.
+    /// The position after the last byte.
     pub fn end(&self) -> FilePosition {
         FilePosition { file: self.files.len(), offset: 0 }
     }
@@ -131,7 +131,7 @@ impl SnapshotMeta {
         Ok(())
     }
 
-    /// The content of the file that stores it.
+    /// Encodes the metadata as the content of its file.
     pub(super) fn to_file(&self) -> Vec<u8> {
         let stored = StoredMeta {
             index: self.position.index.0,
@@ -142,7 +142,7 @@ impl SnapshotMeta {
         seal(Kind::Meta, &stored)
     }
 
-    /// Reads the content of such a file.
+    /// Decodes the content of a metadata file.
     pub(super) fn from_file(path: &Path, bytes: &[u8]) -> Result<SnapshotMeta, SnapshotError> {
         let stored: StoredMeta = unseal(Kind::Meta, path, bytes)?;
         Ok(SnapshotMeta {
@@ -153,8 +153,8 @@ impl SnapshotMeta {
     }
 }
 
-/// Letters, digits, `.`, `_` and `-`; no dot at the beginning. That excludes all separators, `..`,
-/// and what a terminal would obey.
+/// Whether a name has only letters, digits, `.`, `_` and `-`, and no leading dot. That excludes all path separators,
+/// `..`, and terminal control characters.
 fn is_plain_name(name: &str, bytes_max: usize) -> bool {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
     (1..=bytes_max).contains(&name.len()) && !name.starts_with('.') && name.bytes().all(plain)

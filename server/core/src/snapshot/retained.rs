@@ -19,30 +19,30 @@ impl<S: ?Sized> Retained<S> {
         self.keep(self.max)
     }
 
-    /// From now on so many are kept, but at least one. Returns those that are not.
+    /// Sets how many snapshots are retained, but at least one. Returns those that are dropped.
     pub(crate) fn keep(&mut self, max: usize) -> Vec<Arc<S>> {
         self.max = max.max(1);
         let surplus = self.snapshots.len().saturating_sub(self.max);
         self.snapshots.drain(..surplus).collect()
     }
 
-    /// Gives up all of them.
+    /// Removes and returns all retained snapshots.
     pub(crate) fn take_all(&mut self) -> Vec<Arc<S>> {
         std::mem::take(&mut self.snapshots)
     }
 
-    /// Gives up this one.
+    /// Stops retaining this snapshot.
     pub(crate) fn forget(&mut self, snapshot: &Arc<S>) {
         self.snapshots.retain(|kept| !Arc::ptr_eq(kept, snapshot));
     }
 
-    /// Newest first.
+    /// The retained snapshots, newest first.
     pub(crate) fn newest_first(&self) -> impl Iterator<Item = &Arc<S>> {
         self.snapshots.iter().rev()
     }
 }
 
-/// Those that an earlier process took, oldest first. All of them stay until the next one is taken.
+/// Collects the snapshots of an earlier process, oldest first. All of them are retained until the next one is taken.
 impl<S> FromIterator<S> for Retained<S> {
     fn from_iter<I: IntoIterator<Item = S>>(found: I) -> Self {
         let snapshots = found.into_iter().map(Arc::new).collect();

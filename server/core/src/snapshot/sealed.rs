@@ -12,7 +12,7 @@ use prost::Message;
 
 use super::SnapshotError;
 
-/// Version of what is stored.
+/// Version of the file format.
 const FORMAT: u32 = 1;
 const HEADER_BYTES: usize = 12;
 
@@ -37,7 +37,7 @@ impl Kind {
     }
 }
 
-/// The content of such a file.
+/// Encodes a payload as a file, behind a header with magic number, version and checksum.
 pub(super) fn seal(kind: Kind, payload: &impl Message) -> Vec<u8> {
     let mut bytes = vec![0; HEADER_BYTES];
     bytes.reserve_exact(payload.encoded_len());
@@ -45,7 +45,7 @@ pub(super) fn seal(kind: Kind, payload: &impl Message) -> Vec<u8> {
     seal_behind_header(kind, bytes)
 }
 
-/// The same, of a payload that is encoded already, with room for the header before it.
+/// Like `seal`, for a payload that is already encoded, with room for the header before it.
 pub(super) fn seal_behind_header(kind: Kind, mut bytes: Vec<u8>) -> Vec<u8> {
     bytes[..4].copy_from_slice(&kind.magic());
     bytes[4..8].copy_from_slice(&FORMAT.to_le_bytes());
@@ -54,7 +54,7 @@ pub(super) fn seal_behind_header(kind: Kind, mut bytes: Vec<u8>) -> Vec<u8> {
     bytes
 }
 
-/// Reads the content of such a file. `path` is for the error.
+/// Verifies the header and checksum of a file, and decodes its payload. `path` is for the error message.
 pub(super) fn unseal<M: Message + Default>(
     kind: Kind,
     path: &Path,

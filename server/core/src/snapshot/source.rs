@@ -23,7 +23,7 @@ pub trait SnapshotSource: std::fmt::Debug + Send + Sync {
     /// Its files with their checksums. The first call reads all of them, which may take long.
     fn describe(&self) -> Result<Arc<SnapshotMeta>, SnapshotError>;
 
-    /// Bytes of one file, `length` of them or as many as there are.
+    /// Reads up to `length` bytes of one file.
     fn read(&self, at: FilePosition, length: usize) -> Result<Bytes, SnapshotError>;
 
     /// The directory with its files; none if it is in memory.
@@ -63,8 +63,7 @@ pub trait SnapshotSink: Send {
     fn finish(self: Box<Self>) -> Result<ReceivedSnapshot, SnapshotError>;
 }
 
-/// A verified snapshot that waits for its installation. Dropped, it stays where it is until the
-/// next one is received.
+/// A verified snapshot that waits for its installation. If dropped, its data stays until the next one is received.
 #[derive(Debug)]
 pub struct ReceivedSnapshot {
     meta: Arc<SnapshotMeta>,
@@ -113,12 +112,12 @@ fn another_store() -> SnapshotError {
     SnapshotError::Refused("it was received for another kind of store".to_owned())
 }
 
-/// The right to use a group's room for incoming snapshots. There is one at a time.
+/// An exclusive claim on a group's staging area for incoming snapshots.
 #[derive(Debug)]
 pub(super) struct Lease(Arc<AtomicBool>);
 
 impl Lease {
-    /// Takes it, if it is free.
+    /// Claims the staging area, if it is free.
     pub(super) fn take(taken: &Arc<AtomicBool>) -> Result<Lease, SnapshotError> {
         if taken.swap(true, Ordering::AcqRel) {
             return Err(SnapshotError::Busy);

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use crate::log_store::LogPosition;
-use crate::removal::{self, Ground};
+use crate::removal::{self, RemovalReason};
 
 use super::error::io;
 use super::files::{CheckedSide, Files, SnapshotToCheck, measure, read_if_there};
@@ -59,7 +59,7 @@ impl FileStaging {
         }
     }
 
-    /// At a start: forgets what cannot be gone on with, or is no newer than the state.
+    /// At startup: deletes a partial snapshot that cannot be resumed, or that is no newer than the state.
     pub(super) fn clear_unless_after(
         &self,
         installed: Option<LogPosition>,
@@ -69,26 +69,26 @@ impl FileStaging {
         if resumable { Ok(()) } else { self.clear() }
     }
 
-    /// Goes on with another offer. Files that both have stay, the others go first, so that a crash
+    /// Switches to another offered snapshot. Files common to both stay; the others are deleted first, so that a crash
     /// leaves a part of one of the two.
     fn switch_offer(&self, old: &SnapshotMeta, new: &SnapshotMeta) -> Result<(), SnapshotError> {
         for file in old.files.iter().filter(|file| !new.files.contains(file)) {
-            self.files.remove(&self.content().join(&file.name), Ground::Unfinished)?;
+            self.files.remove(&self.content().join(&file.name), RemovalReason::Unfinished)?;
         }
         self.files.write_whole(&self.directory.join(OFFER), &new.to_file())
     }
 
-    /// Makes room, and forgets what was there.
+    /// Clears the staging area, and starts to receive this snapshot from the beginning.
     fn start_afresh(&self, meta: &SnapshotMeta) -> Result<(), SnapshotError> {
         self.clear()?;
         self.files.create_directory(&self.content())?;
         self.files.write_whole(&self.directory.join(OFFER), &meta.to_file())
     }
 
-    /// Forgets what was received: the offer first, so that half of the rest is never gone on with.
+    /// Deletes the received data. The offer goes first, so that a half-deleted snapshot is never resumed.
     pub(super) fn clear(&self) -> Result<(), SnapshotError> {
-        self.files.remove(&self.directory.join(OFFER), Ground::Unfinished)?;
-        self.files.remove(&self.directory, Ground::Unfinished)
+        self.files.remove(&self.directory.join(OFFER), RemovalReason::Unfinished)?;
+        self.files.remove(&self.directory, RemovalReason::Unfinished)
     }
 
     /// The position of the next byte. None if a file is too long, which this program never causes.
@@ -159,7 +159,7 @@ impl FileSink {
         let path = self.path(self.at.file);
         let open = || {
             let mut file = File::options().create(true).truncate(false).write(true).open(&path)?;
-            removal::resize(&file, self.at.offset, Ground::Unfinished)?;
+            removal::resize(&file, self.at.offset, RemovalReason::Unfinished)?;
             file.seek(SeekFrom::Start(self.at.offset))?;
             Ok(file)
         };

@@ -15,33 +15,33 @@ use super::overlay::Overlay;
 use super::store::{Session, StateStore, StateStoreError};
 use crate::command::Outcome;
 
-/// A session with at most so many bytes has a short answer, which stays.
+/// Size up to which a session's stored answer counts as short, and is never dropped.
 const SHORT_BYTES: usize = 4 << 10;
 /// Limit for an answer that is stored with its values.
 const ANSWER_BYTES_MAX: usize = 4 << 20;
-/// The bytes of all sessions with long answers.
+/// Maximum total size of the sessions with long answers.
 const LONG_ANSWERS_BYTES_MAX: usize = 64 << 20;
-/// A state of an older version may have many more long answers. One entry drops at most this many,
-/// which limits its time.
+/// Maximum number of long answers that one entry drops, which bounds its time. A state of an older version may have
+/// many more than the limit allows.
 const FORGOTTEN_AT_ONCE: usize = 16;
 
 /// The sessions with long answers.
 #[derive(Debug, Default)]
 pub(super) struct LongAnswers {
-    /// Last use and bytes of each.
+    /// The last use and the size of each session, by id.
     sessions: BTreeMap<u64, (u64, usize)>,
-    /// The same, by (last use, id).
+    /// The sessions with long answers, ordered by (last use, id).
     by_last_use: BTreeSet<(u64, u64)>,
     bytes: usize,
 }
 
-/// The part of an answer that is stored, whatever its length.
+/// The outcome as a session stores it: without the values read, if it is too large.
 pub(super) fn remembered(outcome: Outcome) -> Outcome {
     if outcome.encoded_len() > ANSWER_BYTES_MAX { outcome.without_findings() } else { outcome }
 }
 
 impl LongAnswers {
-    /// A session takes so many bytes since its last use; 0 if there is none any more.
+    /// Records a session's last use and its size in bytes; 0 bytes if the session is gone.
     pub(super) fn set(&mut self, id: u64, last_used: u64, bytes: usize) {
         if let Some((last_used, bytes)) = self.sessions.remove(&id) {
             self.by_last_use.remove(&(last_used, id));

@@ -8,11 +8,11 @@ use super::store::{StateStore, StateStoreError};
 use crate::command::{CensusPage, CensusQuestion, CountedKey, HeldQuestion, LeavingPage, MovedKey};
 use crate::shard::Ownership;
 
-/// Keys that are looked at for one page, ...
+/// Maximum number of keys examined for one page.
 const LOOK_MAX: usize = 8_192;
-/// ... and the bytes of them and of what they hold.
+/// Maximum size of the keys and values examined for one page.
 const LOOK_BYTES: usize = 8 << 20;
-/// A page of what keys hold is closed when it has so many bytes, or more by one key.
+/// Size at which a page of keys and values is closed; the last key may exceed it.
 const PAGE_BYTES: usize = 256 << 10;
 
 /// The keys in some segments.

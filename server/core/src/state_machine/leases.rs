@@ -4,7 +4,7 @@ use super::overlay::Overlay;
 use super::store::{Lease, StateStore, StateStoreError};
 use crate::command::{GrantLease, Outcome, OutcomeKind, RevokeLease};
 
-/// The lease's id is the log index of its grant.
+/// Grants a lease. Its id is the log index of the grant.
 pub(super) fn grant<S: StateStore>(overlay: &mut Overlay<'_, S>, grant: GrantLease) -> Outcome {
     let id = overlay.revision();
     let GrantLease { ttl_ticks, ttl_ms } = grant;

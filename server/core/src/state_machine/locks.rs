@@ -5,7 +5,7 @@ use super::overlay::Overlay;
 use super::store::{StateStore, StateStoreError};
 use crate::command::{Lock, LockHolder, Outcome, OutcomeKind, Unlock};
 
-/// Takes a lock that is free. Who holds it already is told the same token again.
+/// Takes a free lock. A lease that already holds it gets the same token again.
 pub(super) fn lock<S: StateStore>(
     overlay: &mut Overlay<'_, S>,
     Lock { name, lease }: Lock,

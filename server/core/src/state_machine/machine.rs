@@ -43,7 +43,7 @@ pub enum StateMachineError {
         /// The error in it.
         source: CommandError,
     },
-    /// Entries came out of order: a mistake of the driver.
+    /// Entries came out of order, which is a bug in the driver.
     #[error("entry {found} was given after {applied}")]
     Gap {
         /// The last applied entry.
@@ -89,12 +89,12 @@ impl<S: SnapshotStore> StateMachine<S> {
         self.store.begin_snapshot(first).unwrap_or_else(|error| Box::new(move || Err(error)))
     }
 
-    /// From now on so many snapshots are kept.
+    /// Sets how many snapshots are retained.
     pub fn keep_snapshots(&mut self, count: usize) {
         self.store.keep_snapshots(count);
     }
 
-    /// Goes on with the state in a snapshot; see [`SnapshotStore::install`].
+    /// Replaces the state by that of a snapshot; see [`SnapshotStore::install`].
     pub fn install(&mut self, received: ReceivedSnapshot) -> Result<(), StateMachineError> {
         self.switch(|store| store.install(received))
     }
@@ -107,7 +107,7 @@ impl<S: StateStore> StateMachine<S> {
         Ok(StateMachine { store, sessions, reports_events: false, outcome_bytes_max: usize::MAX })
     }
 
-    /// Goes on with the state that `install` puts into the store.
+    /// Switches to the state that `install` puts into the store.
     pub fn switch(
         &mut self,
         install: impl FnOnce(&mut S) -> Result<(), StateStoreError>,
@@ -198,7 +198,7 @@ impl<S: StateStore> StateMachine<S> {
         }
     }
 
-    /// Sessions that are remembered.
+    /// The number of open sessions.
     pub fn sessions(&self) -> usize {
         self.sessions.len()
     }
@@ -208,7 +208,7 @@ impl<S: StateStore> StateMachine<S> {
         &self.store
     }
 
-    /// The store underneath, to be closed.
+    /// Returns the underlying store, so that it can be closed.
     pub fn into_store(self) -> S {
         self.store
     }
@@ -254,7 +254,7 @@ pub trait AnyStateMachine {
     /// The store underneath.
     fn store(&self) -> &dyn StateStore;
 
-    /// The same, to be changed; except for sessions, which the state machine also remembers.
+    /// The underlying store, mutable. Sessions must not be changed through it, because the state machine caches them.
     fn store_mut(&mut self) -> &mut dyn StateStore;
 }
 
@@ -276,7 +276,7 @@ impl<S: StateStore> AnyStateMachine for StateMachine<S> {
     }
 }
 
-/// Applies the command of the entry at which the overlay stands, once.
+/// Applies the command of the overlay's current entry, exactly once per session and sequence number.
 fn apply_one<S: StateStore>(
     overlay: &mut Overlay<'_, S>,
     sessions: &mut SessionTable,

@@ -17,7 +17,7 @@ use crate::log_store::LogPosition;
 use crate::membership::Configuration;
 use crate::shard::Sharding;
 
-/// A state that ends with its process.
+/// A state in memory, which is lost when the process exits.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct MemoryStateStore {
     applied: LogPosition,
@@ -132,8 +132,8 @@ impl StateStore for MemoryStateStore {
 }
 
 impl MemoryStateStore {
-    /// Copies key and value: as they come, they are parts of a larger buffer, such as a peer's
-    /// message, and would keep all of it in memory for as long as the key lives.
+    /// Stores copies of the key and value. The originals are slices of a larger buffer, such as a peer's message, and
+    /// would keep all of it in memory for as long as the key lives.
     fn set(&mut self, key: &Bytes, versioned: Versioned) {
         let value = Bytes::copy_from_slice(&versioned.value);
         let versioned = Versioned { value, ..versioned };

@@ -65,7 +65,7 @@ pub use scrub::{ScrubProgress, ScrubStep, ScrubWork};
 pub use size::{Compacted, CompactionWork, StateSize};
 pub use snapshots::{SnapshotStore, SnapshotWork};
 pub use store::{Changes, Lease, Page, Session, SessionHead, StateStore, StateStoreError};
-pub use stores::{KeepingSnapshots, MemoryStateStores, StateStores};
+pub use stores::{MemoryStateStores, StateStores, WithSnapshotRetention};
 
 #[cfg(test)]
 mod machine_tests;

@@ -14,13 +14,13 @@ use crate::log_store::LogPosition;
 use crate::replica::CommittedEntry;
 use crate::shard::Sharding;
 
-/// The state as the entry at which it stands finds it. Every change of the state goes through here,
-/// so that indexes and events always agree with it.
+/// The state as the current entry sees it: the store plus the changes not yet written. Every change goes through here,
+/// so that indexes and events always agree with the state.
 pub(super) struct Overlay<'s, S> {
     store: &'s S,
     changes: Changes,
     leases: Vec<LeaseChange>,
-    /// None if no watch needs them.
+    /// The change events so far; `None` if no watch needs them.
     events: Option<Vec<ChangeEvent>>,
 }
 
@@ -72,7 +72,7 @@ impl<'s, S: StateStore> Overlay<'s, S> {
         self.changes.sharding.as_ref().unwrap_or_else(|| self.store.sharding())
     }
 
-    /// The same, to be changed.
+    /// The sharding information of the group, mutable.
     pub(super) fn sharding_mut(&mut self) -> &mut Sharding {
         let store = self.store;
         self.changes.sharding.get_or_insert_with(|| store.sharding().clone())
@@ -141,12 +141,12 @@ impl<'s, S: StateStore> Overlay<'s, S> {
         self.changes.keys.insert(key, Some(held));
     }
 
-    /// Removes a key that another group serves now. It lives on there, so that it is no event.
+    /// Removes a key that another group serves now. The key still exists there, so there is no event.
     pub(super) fn let_go(&mut self, key: Bytes) {
         self.changes.keys.insert(key, None);
     }
 
-    /// All keys that end with leases, in order.
+    /// All keys that are attached to leases, in order.
     pub(super) fn leased_keys(&self) -> Result<BTreeSet<Bytes>, StateStoreError> {
         let stored = self.store.leases()?.into_iter().map(|(id, _)| id);
         let changed = self.changes.leases.keys().copied();
@@ -188,7 +188,7 @@ impl<'s, S: StateStore> Overlay<'s, S> {
         self.changes.sessions.insert(id, session);
     }
 
-    /// Does a lease live?
+    /// Whether a lease exists.
     pub(super) fn lease_lives(&self, id: u64) -> Result<bool, StateStoreError> {
         match self.changes.leases.get(&id) {
             Some(changed) => Ok(changed.is_some()),
@@ -208,7 +208,7 @@ impl<'s, S: StateStore> Overlay<'s, S> {
         self.leases.push(LeaseChange::Ended { id });
     }
 
-    /// The keys that end with a lease, in order.
+    /// The keys attached to a lease, in order.
     pub(super) fn lease_keys(&self, id: u64) -> Result<BTreeSet<Bytes>, StateStoreError> {
         Ok(attached(self.store.lease_keys(id)?, &self.changes.lease_keys, id))
     }

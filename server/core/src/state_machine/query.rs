@@ -19,9 +19,9 @@ pub enum Query {
     Scan {
         /// The range.
         range: KeyRange,
-        /// At most so many keys.
+        /// Maximum number of keys.
         limit: usize,
-        /// At most so many bytes of keys and values, but at least one key.
+        /// Maximum size of the keys and values, in bytes; at least one key is returned.
         bytes_max: usize,
     },
     /// The status of a lease.
@@ -105,7 +105,7 @@ pub enum QueryReply {
     Get(Option<Versioned>),
     /// The keys of the range.
     Scan {
-        /// Keys and what they hold, in order.
+        /// Keys and their values, in order.
         found: Vec<(Bytes, Versioned)>,
         /// Are there more keys in the range behind the last one?
         more: bool,
@@ -136,7 +136,7 @@ impl QueryReply {
 pub struct LeaseStatus {
     /// The time to live in milliseconds.
     pub ttl_ms: u64,
-    /// The keys that end with it.
+    /// The keys attached to the lease.
     pub keys: Vec<Bytes>,
     /// The locks that are freed when it ends.
     pub locks: Vec<Bytes>,

@@ -36,7 +36,7 @@ use self::damage::{Damage, open_error};
 pub use self::owner::StateOwner;
 use self::recent_keys::RecentKeys;
 pub use self::salvage::{DamagedState, RecordRange};
-pub(super) use self::write_buffers::Sharers;
+pub(super) use self::write_buffers::MemorySharers;
 use self::write_buffers::WriteBuffer;
 use super::query::KeyRange;
 use super::rocksdb_records::{
@@ -60,8 +60,8 @@ const TABLE_CHECKSUM: ChecksumType = ChecksumType::XXH3;
 const TABLE_COMPRESSION: DBCompressionType = DBCompressionType::Lz4;
 
 const ENGINE_LOG_BYTES: usize = 1 << 20;
-/// Each snapshot adds to the manifest, copies it and reads it. RocksDB writes a new manifest once the
-/// old one has this size, and six times the size that it began with.
+/// Size limit of the manifest, which each snapshot extends, copies and reads. RocksDB starts a new manifest once the
+/// old one has this size, and six times its initial size.
 const MANIFEST_BYTES: usize = 8 << 10;
 
 /// The cache of recent keys takes this fraction (1/n) of the size of the write buffer.
@@ -218,7 +218,7 @@ impl RocksdbStateStore {
         status.inspect_err(|error| self.damage.note(error))
     }
 
-    /// All of a kind that has numbers for keys.
+    /// All records of a kind whose keys are numbers.
     fn numbered<M: Message + Default>(
         &self,
         kind: u8,

@@ -5,10 +5,9 @@
 pub struct RocksdbConfig {
     /// Blocks of the state that are kept in memory, uncompressed.
     pub block_cache_bytes: usize,
-    /// Bits of bloom filter a key of the state; 0 for no filter. 10 bits spare 99 of 100 reads of
-    /// keys that a file does not have.
+    /// Bloom filter bits per key; 0 for no filter. 10 bits avoid 99 of 100 reads of keys that a file does not have.
     pub bloom_bits: f64,
-    /// Memory for writes to the state before they become a file.
+    /// Size of the write buffer (memtable), in bytes.
     pub write_buffer_bytes: usize,
 }
 

@@ -40,7 +40,7 @@ pub(super) const KIND_SESSION: u8 = b's';
 /// Revision, version and lease in front of a value.
 const VALUE_HEADER_BYTES: usize = 24;
 
-/// A key and a value as RocksDB has them.
+/// Reusable buffers for a key and a value in their stored encoding.
 #[derive(Debug, Default)]
 pub(super) struct Scratch {
     pub(super) key: Vec<u8>,
@@ -86,7 +86,7 @@ pub(super) fn attached_key(kind: u8, lease: u64, name: &[u8]) -> Vec<u8> {
     [&[kind], &lease.to_be_bytes()[..], name].concat()
 }
 
-/// The three numbers in front of a value, and the value.
+/// Splits a stored record into its revision, version and lease, and its value.
 pub(super) fn split_versioned(
     bytes: &[u8],
 ) -> Result<(&[u8; VALUE_HEADER_BYTES], &[u8]), StateStoreError> {

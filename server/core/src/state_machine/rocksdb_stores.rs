@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use rocksdb::Cache;
 
-use super::rocksdb::{OwnCluster, Sharers};
+use super::rocksdb::{MemorySharers, OwnCluster};
 use super::{RocksdbStateStore, StateStoreError, StateStores};
 use crate::bootstrap::Founders;
-use crate::removal::{self, ASIDE, Aside, Ground};
+use crate::removal::{self, ASIDE, Aside, RemovalReason};
 use crate::state_machine::RocksdbConfig;
 use crate::types::{GroupId, LogIndex};
 
@@ -19,21 +19,21 @@ pub struct RocksdbStateStores {
     directory: PathBuf,
     config: RocksdbConfig,
     cache: Cache,
-    sharers: Sharers,
+    sharers: MemorySharers,
     cluster: OwnCluster,
     /// Is a state without an identity refused? Otherwise it is adopted.
     requires_identity: bool,
 }
 
 impl RocksdbStateStores {
-    /// In subdirectories of this directory, which exists.
+    /// Keeps the states in subdirectories of this directory, which must exist.
     pub fn new(directory: PathBuf, config: RocksdbConfig) -> RocksdbStateStores {
         let cache = Cache::new_lru_cache(config.block_cache_bytes);
         RocksdbStateStores {
             directory,
             config,
             cache,
-            sharers: Sharers::default(),
+            sharers: MemorySharers::default(),
             cluster: OwnCluster::default(),
             requires_identity: false,
         }
@@ -83,7 +83,8 @@ impl StateStores for RocksdbStateStores {
     fn remove(&mut self, group: GroupId) -> Result<(), StateStoreError> {
         // A later replica of the group must not find a state of this one.
         for path in [aside(&self.directory, group).0, self.of(group)] {
-            removal::remove(&path, Ground::Released).map_err(failed("delete a state", &path))?;
+            removal::remove(&path, RemovalReason::Released)
+                .map_err(failed("delete a state", &path))?;
         }
         Ok(())
     }
@@ -101,7 +102,8 @@ impl StateStores for RocksdbStateStores {
             tracing::warn!("{} is set aside in {}", path.display(), aside.0.display());
         } else if RocksdbStateStore::examine(&path, &self.cluster.id(), group).is_err() {
             // An intact empty state stays, with the part of a snapshot that it has received.
-            removal::remove(&path, Ground::Unfinished).map_err(failed("delete a state", &path))?;
+            removal::remove(&path, RemovalReason::Unfinished)
+                .map_err(failed("delete a state", &path))?;
         }
         Ok(())
     }
@@ -114,9 +116,9 @@ impl StateStores for RocksdbStateStores {
         }
         let path = self.of(group);
         let new = path.with_extension("new");
-        removal::remove(&new, Ground::Unfinished).map_err(failed("delete a state", &new))?;
+        removal::remove(&new, RemovalReason::Unfinished).map_err(failed("delete a state", &new))?;
         copy.create_directory(&new)?;
-        removal::remove(&path, Ground::Replaced)
+        removal::remove(&path, RemovalReason::Replaced)
             .and_then(|()| removal::rename(&new, &path))
             .and_then(|()| File::open(&self.directory)?.sync_all())
             .map_err(failed("put a state in place", &path))?;
@@ -142,7 +144,7 @@ impl StateStores for RocksdbStateStores {
     }
 
     fn discard_set_aside(&mut self) {
-        Aside(self.directory.join(ASIDE)).discard(Ground::Replaced);
+        Aside(self.directory.join(ASIDE)).discard(RemovalReason::Replaced);
     }
 }
 

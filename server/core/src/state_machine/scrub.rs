@@ -6,11 +6,11 @@ use crate::medium::Condition;
 /// The limits of a step.
 #[derive(Debug, Clone, Copy)]
 pub struct ScrubStep {
-    /// The step ends after about so many bytes.
+    /// The step ends after about this many bytes.
     pub bytes_max: u64,
     /// Has no effect: a step only reports damage.
     pub has_peers: bool,
-    /// Then the step keeps no tables from being deleted after it has ended.
+    /// Whether disk space is short. If so, the step keeps no tables from being deleted after it has ended.
     #[cfg_attr(not(feature = "rocksdb"), expect(dead_code, reason = "nothing is on disk"))]
     pub is_short_of_room: bool,
 }
@@ -24,7 +24,7 @@ pub struct ScrubProgress {
     pub damaged: u64,
     /// Was this the last step? The next step begins at the start again.
     pub is_complete: bool,
-    /// The state of the log or the state that the step has read.
+    /// The condition of the log or state that the step has read.
     pub condition: Condition,
 }
 

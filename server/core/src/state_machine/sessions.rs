@@ -21,10 +21,10 @@ use super::overlay::Overlay;
 use super::store::{Session, SessionHead, StateStore, StateStoreError};
 use crate::command::{MovedSession, Outcome, OutcomeKind, SessionLimits};
 
-/// The open sessions. A function of the stored ones, and so of the log alone.
+/// An index of the open sessions. It is derived from the stored sessions, and so from the log alone.
 #[derive(Debug, Default)]
 pub(super) struct SessionTable {
-    /// Never iterated: its order is not the same everywhere.
+    /// The sessions by id. Never iterated, because the order differs between replicas.
     open: HashMap<u64, Progress>,
     /// Open sessions by (last keep-alive, last use, id).
     in_order: BTreeSet<(u64, u64, u64)>,
@@ -40,14 +40,14 @@ struct Progress {
     sequence: u64,
     /// Revision of the last use.
     last_used: u64,
-    /// Revision at which its client said last that it lives; 0: it never did.
+    /// Revision of the session's last keep-alive; 0 if there was none.
     kept: u64,
 }
 
 /// The decision about a write of a session.
 #[derive(Debug)]
 pub(super) enum Verdict {
-    /// Apply it.
+    /// The write is new, and must be applied.
     New,
     /// The write was applied before, with this answer.
     Retry(Outcome),
@@ -125,7 +125,7 @@ impl SessionTable {
         Ok(true)
     }
 
-    /// The client of a session says that it lives. False if the session is not open.
+    /// Handles a keep-alive of a session. Returns false if the session is not open.
     pub(super) fn keep<S: StateStore>(
         &mut self,
         overlay: &mut Overlay<'_, S>,
@@ -176,7 +176,7 @@ impl SessionTable {
         ids
     }
 
-    /// Expires sessions until there is room for one more. False if the clients of all live.
+    /// Expires sessions until there is room for one more. Returns false if all their clients are still alive.
     fn make_room<S: StateStore>(
         &mut self,
         overlay: &mut Overlay<'_, S>,

@@ -19,11 +19,11 @@ use crate::command::{
 };
 use crate::shard::{Ownership, Segment, Sharding, intersection, union};
 
-/// Keys that are looked at for one page of those that leave.
+/// Maximum number of keys examined for one page of leaving keys.
 const PAGE_LOOK_MAX: usize = 2_048;
-/// A page is closed when it has so many bytes, or more by one key or session.
+/// Size at which a page is closed; the last key or session may exceed it.
 const PAGE_BYTES: usize = 256 << 10;
-/// Sessions of a page.
+/// Maximum number of sessions in a page.
 const PAGE_SESSIONS_MAX: usize = 512;
 
 const EVERYTHING: Segment = Segment { first: 0, last: u64::MAX };

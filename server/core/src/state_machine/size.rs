@@ -13,7 +13,7 @@ pub struct StateSize {
     pub memory_bytes: u64,
     /// The size of all changes since the state was opened.
     pub written_bytes: u64,
-    /// The number of keys that were deleted since then.
+    /// The number of keys deleted since the state was opened.
     pub deleted_keys: u64,
     /// An estimate of the number of its keys.
     pub keys: u64,
@@ -25,7 +25,7 @@ impl StateSize {
         self.file_bytes + self.memory_bytes
     }
 
-    /// An estimate of the space that the keys take which were deleted after the first `before`.
+    /// An estimate of the space taken by the keys that were deleted since `deleted_keys` was `before`.
     pub fn deleted_bytes(self, before: u64) -> u64 {
         let deleted = self.deleted_keys.saturating_sub(before);
         self.bytes() / self.keys.saturating_add(deleted).max(1) * deleted

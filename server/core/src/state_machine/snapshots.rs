@@ -11,7 +11,7 @@ use crate::log_store::LogPosition;
 use crate::membership::Configuration;
 use crate::snapshot::{ReceivedSnapshot, SnapshotSource, SnapshotStaging};
 
-/// The slow part of taking a snapshot. Returns those that are kept then, newest first.
+/// The slow part of taking a snapshot. Returns the snapshots retained afterwards, newest first.
 pub type SnapshotWork =
     Box<dyn FnOnce() -> Result<Vec<Arc<dyn SnapshotSource>>, StateStoreError> + Send>;
 
@@ -34,7 +34,7 @@ pub trait SnapshotStore: StateStore {
         Ok(Box::new(move || Ok(snapshots)))
     }
 
-    /// From now on so many snapshots are kept.
+    /// Sets how many snapshots are retained.
     fn keep_snapshots(&mut self, _count: usize) {}
 
     /// The size of the state; zero if it is not on a disk.

@@ -48,7 +48,7 @@ pub trait StateStore: Send {
     /// All living leases, by id.
     fn leases(&self) -> Result<Vec<(u64, Lease)>, StateStoreError>;
 
-    /// The keys that end with a lease, in order.
+    /// The keys attached to a lease, in order.
     fn lease_keys(&self, id: u64) -> Result<Vec<Bytes>, StateStoreError>;
 
     /// The holder of a lock.
@@ -71,7 +71,7 @@ pub trait StateStore: Send {
     fn write(&mut self, changes: Changes) -> Result<(), StateStoreError>;
 }
 
-/// Changes of a run of log entries.
+/// The changes that a batch of log entries makes to the state.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Changes {
     /// The last of these entries.
@@ -88,16 +88,16 @@ pub struct Changes {
     pub leases: BTreeMap<u64, Option<Lease>>,
     /// Locks taken (some) and freed (none).
     pub locks: BTreeMap<Bytes, Option<LockHolder>>,
-    /// Does this key end with this lease from now on? Always says the same as `keys`.
+    /// Whether each (lease, key) pair is attached from now on. Always consistent with `keys`.
     pub lease_keys: BTreeMap<(u64, Bytes), bool>,
-    /// Is this lock freed when this lease ends? Always says the same as `locks`.
+    /// Whether each (lease, lock) pair is attached from now on. Always consistent with `locks`.
     pub lease_locks: BTreeMap<(u64, Bytes), bool>,
 }
 
 /// Some keys of a range.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Page {
-    /// Keys and what they hold, in order.
+    /// Keys and their values, in order.
     pub found: Vec<(Bytes, Versioned)>,
     /// Are there more keys in the range behind the last one?
     pub more: bool,
@@ -149,12 +149,12 @@ pub struct Session {
     /// expired.
     #[prost(uint64, tag = "3")]
     pub last_used: u64,
-    /// Revision at which its client said last that it lives; 0: it never did.
+    /// Revision of the session's last keep-alive; 0 if there was none.
     #[prost(uint64, tag = "4")]
     pub kept: u64,
 }
 
-/// A [`Session`] without what it answered, which may be long.
+/// A [`Session`] without its stored answer, which may be long.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Message)]
 pub struct SessionHead {
     /// See [`Session::sequence`].
@@ -202,7 +202,7 @@ pub enum StateStoreError {
     Engine {
         /// The operation, as a verb phrase.
         what: &'static str,
-        /// The engine's words.
+        /// The storage engine's error message.
         reason: String,
     },
     /// The stored state is damaged.
@@ -214,7 +214,7 @@ pub enum StateStoreError {
 }
 
 impl StateStoreError {
-    /// Are files damaged or gone? An error of the disk is neither: it may pass.
+    /// Whether files are damaged or missing. An I/O error is neither, because it may be transient.
     pub fn is_damage(&self) -> bool {
         matches!(
             self,

@@ -23,7 +23,7 @@ pub trait StateStores: Send + 'static {
         Ok(None)
     }
 
-    /// Keeps the state of a group, which is not open, in another place. The next one is empty.
+    /// Moves the state of a group aside; it must not be open. The next `open` gives an empty state.
     fn set_aside(&mut self, _group: GroupId) -> Result<(), StateStoreError> {
         Ok(())
     }
@@ -49,16 +49,16 @@ pub trait StateStores: Send + 'static {
     fn discard_set_aside(&mut self) {}
 }
 
-/// States of which so many snapshots are kept.
+/// Wraps state stores to set how many snapshots each retains.
 #[derive(Debug, Clone)]
-pub struct KeepingSnapshots<S> {
+pub struct WithSnapshotRetention<S> {
     /// The stores.
     pub stores: S,
     /// The number of snapshots that are kept.
     pub count: usize,
 }
 
-impl<S: StateStores> StateStores for KeepingSnapshots<S> {
+impl<S: StateStores> StateStores for WithSnapshotRetention<S> {
     type Store = S::Store;
 
     fn open(&mut self, group: GroupId) -> Result<S::Store, StateStoreError> {
@@ -96,7 +96,7 @@ impl<S: StateStores> StateStores for KeepingSnapshots<S> {
     }
 }
 
-/// States that end when they are closed.
+/// States in memory, which are lost when they are closed.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct MemoryStateStores;
 

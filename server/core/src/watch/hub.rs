@@ -8,7 +8,7 @@ use super::ring::{Ring, WatchBatch, WatchLimits};
 use crate::state_machine::{ChangeEvent, KeyRange};
 use crate::types::LogIndex;
 
-/// The apply thread's end: says what was applied. When it is dropped, all watches end.
+/// The writing end of the ring of changes, on the apply thread. When it is dropped, all watches end.
 #[derive(Debug)]
 pub struct WatchFeed {
     ring: Arc<Mutex<Ring>>,
@@ -34,7 +34,7 @@ pub struct Watch {
 /// A watch cannot begin, or cannot go on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum WatchError {
-    /// Changes that are wanted are not remembered any more.
+    /// The requested changes have been dropped from the ring.
     #[error(
         "changes before revision {first_revision} are not remembered any more\n\
          hint: read the keys, and watch from the revision after that of the reply"
@@ -80,14 +80,14 @@ impl WatchFeed {
         self.bell.send_replace(());
     }
 
-    /// The group does not serve all keys since this revision: watches end behind it.
+    /// Notes that the group has not served all keys since this revision. Watches end after it.
     pub fn scatter(&self, since: u64) {
         lock(&self.ring).end(since);
         self.bell.send_replace(());
     }
 
-    /// A snapshot as of `applied` took the place of the state. What happened in between is unknown,
-    /// so watches that have not seen it end.
+    /// Notes that a snapshot as of `applied` replaced the state. The changes in between are unknown, so watches that
+    /// have not reached `applied` end.
     pub fn reset(&self, applied: LogIndex) {
         lock(&self.ring).reset(applied.0);
         self.bell.send_replace(());
@@ -95,8 +95,7 @@ impl WatchFeed {
 }
 
 impl WatchHub {
-    /// Watches a range from a revision on; 0 for what comes from now on. A revision that does not
-    /// exist yet is waited for.
+    /// Watches a range from a revision on, or from now on if it is 0. A future revision is waited for.
     pub fn watch(&self, range: KeyRange, start_revision: u64) -> Result<Watch, WatchError> {
         let next = {
             let ring = lock(&self.ring);

@@ -7,13 +7,13 @@ use crate::state_machine::{ChangeEvent, KeyRange};
 /// Limits of the ring and of a batch.
 #[derive(Debug, Clone, Copy)]
 pub struct WatchLimits {
-    /// Changes that are remembered.
+    /// Maximum number of changes in the ring.
     pub ring_events_max: usize,
-    /// Size of the changes in memory.
+    /// Maximum size of the changes in the ring, in bytes.
     pub ring_bytes_max: usize,
-    /// Changes in a batch. One revision that has more makes a batch of its own.
+    /// Maximum number of changes in a batch. A revision that has more is a batch of its own.
     pub batch_events_max: usize,
-    /// Size of a batch in memory. A larger revision is a batch of its own.
+    /// Maximum size of a batch in memory. A larger revision is a batch of its own.
     pub batch_bytes_max: usize,
 }
 
@@ -26,7 +26,7 @@ pub struct WatchBatch {
     pub events: Vec<ChangeEvent>,
 }
 
-/// Remembered changes that one reader looks at before others get their turn.
+/// Maximum number of changes that one reader examines before others get their turn.
 const LOOK_MAX: usize = 4096;
 
 #[derive(Debug)]
@@ -61,7 +61,7 @@ impl Ring {
         self.last.get_or_insert(last);
     }
 
-    /// The revision at which watches that want this one end, if they do.
+    /// The revision at which the ring ended, if that is before `revision`.
     pub(super) fn ended_before(&self, revision: u64) -> Option<u64> {
         self.last.filter(|last| revision > *last)
     }
@@ -139,7 +139,7 @@ impl Ring {
     }
 }
 
-/// Roughly what a change takes in memory.
+/// The approximate size of a change in memory.
 fn event_bytes(event: &ChangeEvent) -> usize {
     let value = |versioned: &Option<crate::command::Versioned>| {
         versioned.as_ref().map_or(0, |versioned| versioned.value.len())

@@ -28,7 +28,7 @@ pub struct Readiness {
     node: NodeHandle,
     shards: ShardMapCache,
     draining: Arc<AtomicBool>,
-    /// This node, by which the shard map tells whether it has left its groups.
+    /// This node's id, with which the shard map tells whether it has left its groups.
     id: Option<NodeId>,
 }
 

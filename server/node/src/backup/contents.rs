@@ -36,7 +36,7 @@ impl Summary {
     }
 }
 
-/// The records so far.
+/// Validates the records of a backup one by one, and summarises those seen so far.
 #[derive(Debug, Default)]
 pub(super) struct Contents {
     summary: Summary,

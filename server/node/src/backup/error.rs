@@ -18,7 +18,7 @@ pub enum BackupError {
     /// A file or a directory is not what this program wrote.
     #[error("{} is damaged: {reason}", path.display())]
     Damaged { path: PathBuf, reason: String },
-    /// The directories of a recovery have damage that their intact parts do not make up for.
+    /// The surviving data directories have damage that their intact parts cannot make up for.
     #[error("{0}")]
     Survivors(String),
     /// The input is intact, but the request cannot be met.

@@ -1,4 +1,4 @@
-//! Turns a state that does not change into pages, and a snapshot into the records of its group.
+//! Exports an unchanging state as pages, and a snapshot as the backup records of its group.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use super::record::{Counts, GroupStart, Key, Kind, Lease, Lock, Page, Record};
 const PAGE_BYTES_MAX: usize = 1 << 20;
 const PAGE_ITEMS_MAX: usize = 8_192;
 
-/// A position in a state: first its leases, each with its locks, and then its keys.
+/// A cursor in a state: first its leases, each with its locks, and then its keys.
 pub(super) struct Pages {
     leases: vec::IntoIter<(u64, state_machine::Lease)>,
     /// The last lease, and its remaining locks.
@@ -74,12 +74,12 @@ impl Pages {
 /// checked, so that the node repairs its damage.
 pub(crate) struct SnapshotExport {
     state: Box<dyn StateStore>,
-    /// Keeps the files of `state` on disk, so it is dropped after it.
+    /// Keeps the files of `state` on disk, so it must be dropped after `state`.
     snapshot: Arc<dyn SnapshotSource>,
-    /// None once the record is returned.
+    /// The group's first record; `None` once it has been returned.
     start: Option<GroupStart>,
     pages: Pages,
-    /// None once the last record is returned.
+    /// The counts for the group's last record; `None` once that has been returned.
     counts: Option<Counts>,
 }
 

@@ -30,9 +30,9 @@ use super::target::Target;
 use crate::config::RocksdbConfig;
 use crate::data_dir::{DataDir, new_incarnation};
 
-/// The distance to the old revisions if the clock is behind them.
+/// How far above the old revisions the new ones start, if the clock is behind the old ones.
 const REVISION_GAP: u64 = 1 << 32;
-/// Leaves room for the revisions of the new cluster, also in clients with signed numbers.
+/// Upper limit for the first revision. It leaves room for later revisions, even in clients with signed integers.
 const REVISION_FLOOR_MAX: u64 = 1 << 62;
 
 /// The operator's choices for a new cluster.
@@ -42,7 +42,7 @@ pub struct Plan {
     pub peers: BTreeMap<NodeId, String>,
     /// The directory that gets one data directory for each member.
     pub into: PathBuf,
-    /// The name; none: a random one.
+    /// The new cluster's name; `None` for a random one.
     pub cluster: Option<String>,
     /// All new revisions are above this one.
     pub revisions_above: u64,
@@ -56,7 +56,7 @@ pub(super) struct Origin {
     pub(super) revision: u64,
 }
 
-/// The description of a new cluster.
+/// A summary of a newly created cluster.
 #[derive(Debug, Clone)]
 pub struct Made {
     pub cluster: String,
@@ -85,7 +85,7 @@ pub(super) struct NewGroup {
 }
 
 impl Plan {
-    /// Refuses the name of the old cluster, by which its members would be admitted.
+    /// Refuses to reuse the old cluster's name, because its members would then be admitted.
     pub(super) fn check_name(&self, old: &str) -> Result<(), BackupError> {
         if self.cluster.as_deref() != Some(old) {
             return Ok(());
@@ -229,8 +229,8 @@ impl NewCluster {
         Configuration::first(&members)
     }
 
-    /// Several groups begin as after a migration, because their ids may have gaps. A node that
-    /// joins guesses a map without gaps: the groups refuse its requests until it knows this one.
+    /// The initial sharding state of a group. Several groups begin as if after a migration, because their ids may have
+    /// gaps. A joining node guesses a map without gaps, and the groups refuse its requests until it knows the real one.
     fn sharding(&self, group: GroupId) -> Sharding {
         let mut sharding = Sharding::default();
         if self.map.groups.len() > 1 {

@@ -11,7 +11,8 @@ use super::contents::{Contents, Summary};
 use super::error::{BackupError, damaged, io};
 use super::record::{FORMAT, Kind, MAGIC, Record};
 
-/// A record has about 1 MiB, or one value of at most 32 MiB. A damaged length costs no more memory.
+/// Maximum size of a record, which bounds the memory that a damaged length can cost. A record has about 1 MiB, or one
+/// value of at most 32 MiB.
 const RECORD_BYTES_MAX: usize = 64 << 20;
 
 /// Checks each record and passes it to `visit`. The backup is whole only if this succeeds.

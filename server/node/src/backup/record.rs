@@ -106,7 +106,7 @@ pub struct Key {
     pub revision: u64,
     #[prost(uint64, tag = "4")]
     pub version: u64,
-    /// 0 for none.
+    /// The key's lease; 0 for none.
     #[prost(uint64, tag = "5")]
     pub lease: u64,
 }

@@ -21,15 +21,15 @@ use server_core::shard::{SHARDS_MAX, ShardMap};
 use server_core::state_machine::StateStore;
 use server_core::types::{GroupId, NodeId};
 
-use self::holders::{FIRST, Holders, States};
-use self::latest::{Latest, Remains};
+use self::holders::{FIRST, KeyHolders, States};
+use self::latest::{Latest, SurvivingCopies};
 use self::survivor::Survivor;
 use super::error::{BackupError, damaged};
 use super::export::revision;
 use super::new_cluster::{Made, NewCluster, Origin, Plan};
 use super::target::Target;
 
-/// The treatment of keys that none of the survivors has.
+/// Whether a recovery accepts the loss of keys that no surviving data directory has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Gaps {
     Refuse,
@@ -41,7 +41,7 @@ pub enum Gaps {
 pub struct Recovery {
     pub made: Made,
     pub sources: Vec<Source>,
-    /// The accepted gaps, in words.
+    /// Descriptions of the accepted data losses.
     pub gaps: Vec<String>,
 }
 
@@ -49,16 +49,16 @@ pub struct Recovery {
 #[derive(Debug)]
 pub struct Source {
     pub group: GroupId,
-    /// For example `node 2`.
+    /// The survivor's name, for example `node 2`.
     pub survivor: String,
     pub revision: u64,
     /// The entries that were applied to a stored state.
     pub replayed: u64,
 }
 
-/// The groups that were rebuilt so far, and the signs of losses.
+/// The groups that were rebuilt so far, and the evidence of lost data.
 #[derive(Default)]
-struct Gathered {
+struct RebuiltGroups {
     states: States,
     sources: BTreeMap<GroupId, Source>,
     gaps: Vec<String>,
@@ -72,7 +72,7 @@ pub fn recover(paths: &[PathBuf], plan: &Plan, gaps: Gaps) -> Result<Recovery, B
     let survivors = Survivor::open_all(paths, plan)?;
     let mut target = Target::create(&plan.into, plan.peers.keys().copied())?;
     let scratch = target.scratch()?;
-    let mut gathered = Gathered::default();
+    let mut gathered = RebuiltGroups::default();
     gathered.note_unreadable_files(&survivors);
     gathered.add(&survivors, FIRST, &scratch)?;
     let groups: BTreeSet<GroupId> = survivors.iter().flat_map(Survivor::groups).collect();
@@ -92,7 +92,7 @@ pub fn recover(paths: &[PathBuf], plan: &Plan, gaps: Gaps) -> Result<Recovery, B
         groups: map.groups.iter().map(|group| GroupId(group.id)).collect(),
         revision: gathered.sources.values().map(|source| source.revision).max().unwrap_or(0),
     };
-    let holders = Holders::new(map, &gathered.states);
+    let holders = KeyHolders::new(map, &gathered.states);
     let holders = holders.map_err(|error| BackupError::Survivors(error.to_string()))?;
     gathered.gaps.extend(holders.gaps());
     if gaps == Gaps::Refuse && !gathered.gaps.is_empty() {
@@ -112,7 +112,7 @@ pub fn recover(paths: &[PathBuf], plan: &Plan, gaps: Gaps) -> Result<Recovery, B
     Ok(Recovery { made, sources: gathered.sources.into_values().collect(), gaps: gathered.gaps })
 }
 
-impl Gathered {
+impl RebuiltGroups {
     fn note_unreadable_files(&mut self, survivors: &[Survivor]) {
         for survivor in survivors {
             let name = survivor.name();
@@ -136,7 +136,7 @@ impl Gathered {
         group: GroupId,
         scratch: &Path,
     ) -> Result<(), BackupError> {
-        let mut remains = Remains::of(survivors, group)?;
+        let mut remains = SurvivingCopies::of(survivors, group)?;
         let latest = remains.latest(&scratch.join(group.0.to_string()))?;
         self.gaps.append(&mut remains.gaps);
         self.damage.extend(remains.damage.iter().map(BackupError::to_string));

@@ -10,7 +10,7 @@ use server_core::types::{GroupId, LogIndex, NodeId, Term};
 use super::error::{BackupError, damaged};
 use crate::data_dir::DataDir;
 
-/// A data directory that is locked against its node.
+/// The data directory of a stopped node, locked so that the node cannot start.
 pub(super) struct StoppedNode {
     pub(super) path: PathBuf,
     pub(super) cluster: String,

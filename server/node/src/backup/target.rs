@@ -16,7 +16,7 @@ use std::io::ErrorKind;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use server_core::removal::{self, Ground};
+use server_core::removal::{self, RemovalReason};
 use server_core::types::NodeId;
 
 use super::error::{BackupError, io};
@@ -28,7 +28,7 @@ const SCRATCH: &str = "scratch";
 const DIRECTORY_MODE: u32 = 0o700;
 const FILE_MODE: u32 = 0o600;
 
-/// Dropping it before [`Target::publish`] removes what was made.
+/// The output directory for a new cluster. Dropping it before [`Target::publish`] removes what was created.
 #[derive(Debug)]
 pub(super) struct Target {
     path: PathBuf,
@@ -103,7 +103,8 @@ impl Target {
                 removal::rename(&unfinished.join(&name), &to).map_err(io("create", &to))?;
                 sync_parent(&to)?;
             }
-            removal::remove(&unfinished, Ground::Replaced).map_err(io("remove", &unfinished))?;
+            removal::remove(&unfinished, RemovalReason::Replaced)
+                .map_err(io("remove", &unfinished))?;
         }
         self.nodes.clear();
         Ok(())
@@ -114,15 +115,15 @@ impl Drop for Target {
     fn drop(&mut self) {
         // Errors are ignored: without `meta.json`, the rest does not start.
         for directory in &self.nodes {
-            let _ = removal::remove(&directory.join(META), Ground::Unfinished);
-            let _ = removal::remove(directory, Ground::Unfinished);
+            let _ = removal::remove(&directory.join(META), RemovalReason::Unfinished);
+            let _ = removal::remove(directory, RemovalReason::Unfinished);
         }
         if self.has_scratch {
-            let _ = removal::remove(&self.path.join(SCRATCH), Ground::Unfinished);
+            let _ = removal::remove(&self.path.join(SCRATCH), RemovalReason::Unfinished);
         }
         let is_empty = fs::read_dir(&self.path).is_ok_and(|mut entries| entries.next().is_none());
         if self.is_new && is_empty {
-            let _ = removal::remove(&self.path, Ground::Unfinished);
+            let _ = removal::remove(&self.path, RemovalReason::Unfinished);
         }
     }
 }
@@ -132,7 +133,7 @@ fn create_directory(path: &Path) -> Result<(), BackupError> {
     sync_parent(path)
 }
 
-/// Takes all rights of others from a file, or from a directory and its content.
+/// Removes all permissions of other users from a file, or from a directory and its content.
 fn make_private(path: &Path) -> std::io::Result<()> {
     if !path.is_dir() {
         return fs::set_permissions(path, Permissions::from_mode(FILE_MODE));

@@ -26,7 +26,7 @@ pub struct Findings {
     pub replicas: Vec<ReplicaSummary>,
     /// The groups whose logs are under repair.
     pub under_repair: Vec<GroupId>,
-    /// The intact parts of damaged files, in words.
+    /// Descriptions of the intact parts of damaged files.
     pub remains: Vec<String>,
     /// The first error of each damaged part.
     pub damage: Vec<BackupError>,

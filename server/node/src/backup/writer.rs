@@ -6,7 +6,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use prost::Message;
-use server_core::removal::{self, Ground};
+use server_core::removal::{self, RemovalReason};
 
 use super::contents::{Contents, Summary};
 use super::error::{BackupError, io};
@@ -72,7 +72,7 @@ impl BackupWriter {
 impl Drop for BackupWriter {
     fn drop(&mut self) {
         // After `finish` there is no such file.
-        let _ = removal::remove(&self.temporary, Ground::Unfinished);
+        let _ = removal::remove(&self.temporary, RemovalReason::Unfinished);
     }
 }
 

@@ -185,7 +185,7 @@ impl ServeArgs {
         Ok((settings.resolve()?, space))
     }
 
-    /// The settings of the file under those of the flags.
+    /// The settings of the file, overridden by the flags.
     fn into_settings(self) -> Result<Settings, UsageError> {
         let mut settings = Settings::read(self.config.as_deref(), &self.sets)?;
         fn over<T>(below: &mut T, above: Option<T>) {

@@ -17,7 +17,7 @@ pub enum ConfigError {
     /// The node itself is missing in its peers.
     #[error("node {0} is not among the peers\nhint: --peers lists every node, this one included")]
     NotAPeer(NodeId),
-    /// A node without peers that is called a cluster, or the other way round.
+    /// Mode single was given together with peers or `--join`.
     #[error("mode single has no peers\nhint: leave out --peers and --join, or --mode single")]
     SingleWithPeers,
     /// The cluster's name is missing.
@@ -34,7 +34,7 @@ pub enum ConfigError {
         /// The heartbeat interval.
         heartbeat_ticks: usize,
     },
-    /// Ticks that are no time.
+    /// The tick is shorter than a millisecond.
     #[error("a tick must be at least a millisecond long")]
     Tick,
     /// A number that must not be 0, or must not be greater than another.
@@ -66,7 +66,7 @@ pub enum ConfigError {
          to be a peer"
     )]
     OpenPeers,
-    /// TLS, and one port for clients and peers.
+    /// TLS is on, but clients and peers share one port.
     #[error(
         "with TLS, peers need a port of their own\n\
          hint: give --peer-listen, and in --peers the nodes' addresses for peers"
@@ -81,7 +81,7 @@ pub enum ConfigError {
 }
 
 impl ServerConfig {
-    /// Refuses what cannot work.
+    /// Checks the configuration, and refuses one that cannot work.
     pub fn check(&self) -> Result<(), ConfigError> {
         self.check_nodes()?;
         self.check_timing()?;

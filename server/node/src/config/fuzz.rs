@@ -2,7 +2,7 @@
 
 use super::Settings;
 
-/// Reads text as a settings file; what is in order must be the same after it was printed.
+/// Parses text as a settings file. Valid settings must survive a round trip through printing.
 pub fn settings(text: &str) {
     let Ok(settings) = toml::from_str::<Settings>(text) else { return };
     let Ok(config) = settings.resolve() else { return };

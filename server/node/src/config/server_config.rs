@@ -60,7 +60,7 @@ pub struct ServerConfig {
     pub balance_leaders: Duration,
     /// Listen beyond loopback without tokens or TLS.
     pub insecure_bind: bool,
-    /// Let operators end the process (`Admin.Die`), which tests want.
+    /// Allows `Admin.Die` to end the process, for tests.
     pub test_hooks: bool,
 }
 
@@ -114,7 +114,7 @@ pub struct SnapshotConfig {
     pub entries: u64,
     /// Bytes of entries since the last snapshot after which the next one is taken.
     pub bytes: u64,
-    /// Snapshots that are kept.
+    /// Number of snapshots that are retained.
     pub retain: usize,
 }
 
@@ -142,9 +142,9 @@ pub struct SecurityConfig {
     pub client_tls: Option<TlsFiles>,
     /// TLS between peers; both sides must have a certificate of `ca`.
     pub peer_tls: Option<TlsFiles>,
-    /// Tokens of clients, `TOKEN ROLE` a line.
+    /// The file with the clients' tokens, one `TOKEN ROLE` per line.
     pub tokens: Option<PathBuf>,
-    /// A secret that the nodes of the cluster share, by which they know each other.
+    /// The file with the secret by which the cluster's nodes authenticate each other.
     pub cluster_token: Option<PathBuf>,
 }
 
@@ -162,37 +162,37 @@ pub struct TlsFiles {
 /// Limits of the API. Over a limit there is a typed error, and no memory growth.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// Bytes of a key.
+    /// Maximum size of a key, in bytes.
     pub key_bytes_max: usize,
-    /// Bytes of a value.
+    /// Maximum size of a value, in bytes.
     pub value_bytes_max: usize,
-    /// Bytes of a gRPC message, and of an HTTP body.
+    /// Maximum size of a gRPC message, and of an HTTP body, in bytes.
     pub message_bytes_max: usize,
-    /// Bytes of a reply to a transaction or of a watch. Other replies are smaller.
+    /// Maximum size of a reply to a transaction or of a watch, in bytes. Other replies are smaller.
     pub reply_bytes_max: usize,
-    /// Comparisons and operations of a transaction, both lists together.
+    /// Maximum number of comparisons and operations in a transaction, both lists together.
     pub txn_operations_max: usize,
-    /// Bytes of all keys and values in a transaction.
+    /// Maximum size of all keys and values in a transaction, in bytes.
     pub txn_bytes_max: usize,
-    /// Keys of a page of a scan.
+    /// Maximum number of keys in a page of a scan.
     pub scan_keys_max: usize,
-    /// Bytes of keys and values in a page of a scan; one key always fits.
+    /// Maximum size of the keys and values in a page of a scan, in bytes; one key always fits.
     pub scan_bytes_max: usize,
-    /// Requests that are worked on at once.
+    /// Maximum number of concurrent requests.
     pub concurrent_requests_max: usize,
-    /// Requests of one pipeline that are worked on at once; it is not read while there are as many.
+    /// Maximum number of concurrent requests of one pipeline. At the limit, the pipeline is not read.
     pub pipeline_requests_max: usize,
-    /// Writes that wait for their entry to be committed and applied.
+    /// Maximum number of writes that wait for their entry to be committed and applied.
     pub proposals_max: usize,
-    /// Open connections of clients at one port. Peers and health checks have slots of their own.
+    /// Maximum number of client connections on one port. Peers and health checks have slots of their own.
     pub connections_max: usize,
     /// Time limit for an idle HTTP connection between two requests.
     pub http_idle_max: Duration,
-    /// Requests on one connection. A peer forwards all of its clients' requests on one.
+    /// Maximum number of concurrent requests on one connection. A peer forwards all of its clients' requests on one.
     pub connection_streams_max: u32,
-    /// Watches that are open at once.
+    /// Maximum number of open watches.
     pub watches_max: usize,
-    /// Sessions that may be open at once. The leader's number counts.
+    /// Maximum number of open sessions. The leader's setting applies.
     pub sessions_max: usize,
     /// The shortest time to live of a lease.
     pub lease_ttl_min: Duration,

@@ -277,7 +277,7 @@ impl LimitSettings {
 /// Settings cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum SettingsError {
-    /// The file system refused.
+    /// The settings file cannot be read.
     #[error("read {}: {source}", path.display())]
     Io {
         /// The file.
@@ -304,7 +304,7 @@ pub enum SettingsError {
 }
 
 impl Settings {
-    /// The settings of a file, if one is given, under those of each `KEY=VALUE`.
+    /// Reads the settings of a file, if one is given, and overrides them with each `KEY=VALUE`.
     pub fn read(file: Option<&Path>, sets: &[String]) -> Result<Settings, SettingsError> {
         let (mut table, mut settings) = match file {
             Some(path) => read_file(path)?,
@@ -522,7 +522,7 @@ fn parse_set(text: &str) -> Result<Table, toml::de::Error> {
     })
 }
 
-/// Lays one table over another.
+/// Merges two TOML tables; `above` overrides `below`.
 fn merge(below: &mut Table, above: Table) {
     for (key, value) in above {
         match (below.get_mut(&key), value) {

@@ -20,7 +20,7 @@ const AFTER_CHECKSUM: &[u8] = b"\"\n}\n";
 const FIELD: &[u8] = b"\"crc32c\"";
 const DIGITS: usize = 8;
 
-/// The content of a file with these fields, one line each.
+/// Encodes these fields as a JSON file with a checksum, one field per line.
 pub(super) fn encode_json(fields: &impl Serialize) -> Vec<u8> {
     let text = serde_json::to_vec_pretty(fields).expect("plain numbers and names are valid JSON");
     let body = text.strip_suffix(b"\n}").expect("an object with fields has lines");
@@ -28,7 +28,7 @@ pub(super) fn encode_json(fields: &impl Serialize) -> Vec<u8> {
     [body, BEFORE_CHECKSUM, checksum.as_bytes(), AFTER_CHECKSUM].concat()
 }
 
-/// The fields in such a file.
+/// Verifies the checksum of a JSON file, and decodes its fields.
 pub(super) fn decode_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CheckedFileError> {
     let body = checked_body(bytes).ok_or(CheckedFileError::Checksum)?;
     Ok(serde_json::from_slice(&[body, b"\n}"].concat())?)
@@ -39,12 +39,12 @@ pub(super) fn is_unchecked_json(bytes: &[u8]) -> bool {
     !bytes.windows(FIELD.len()).any(|window| window == FIELD)
 }
 
-/// The content of a file with this payload.
+/// Encodes a payload as a file with a checksum.
 pub(super) fn encode_bytes(payload: &[u8]) -> Vec<u8> {
     [&crc32c::crc32c(payload).to_le_bytes(), payload].concat()
 }
 
-/// The payload of such a file.
+/// Verifies the checksum of a file, and returns its payload.
 pub(super) fn decode_bytes(bytes: &[u8]) -> Result<&[u8], CheckedFileError> {
     let (checksum, payload) = bytes.split_first_chunk().ok_or(CheckedFileError::Checksum)?;
     if u32::from_le_bytes(*checksum) == crc32c::crc32c(payload) {

@@ -22,9 +22,8 @@ struct Allowed {
 }
 
 impl DataDir {
-    /// The allowed command version. The first call records it, and must come before the log is
-    /// opened. A damaged file is written again from its copy, or else with the lowest version,
-    /// because a guess that is too high would close the way back.
+    /// The allowed command version. The first call records it, and must come before the log is opened. A damaged file
+    /// is rewritten from its copy, or else with the lowest version, because too high a guess would prevent a downgrade.
     pub fn command_version(&self) -> Result<u32, DataDirError> {
         if let Err(DataDirError::Damaged { path, source }) = self.read_version(FILE) {
             tracing::warn!("{} is written again: {source}", path.display());
@@ -72,8 +71,8 @@ impl DataDir {
         [FILE, COPY].iter().try_for_each(|name| write_file(&self.path, name, &content))
     }
 
-    /// The releases that do not write the file differ in the other files that they write. A new
-    /// directory has no version to go back to.
+    /// Infers the command version of a release that did not record it, from the other files that it wrote. A new
+    /// directory gets the current version, because there is nothing to downgrade to.
     fn version_of_last_program(&self) -> u32 {
         if self.path.join("promises").exists() {
             2

@@ -29,7 +29,7 @@ impl LogOwner {
     }
 }
 
-/// Writes the file for one data directory.
+/// Writes the files that tie a log to one data directory.
 pub struct LogOwnerFile {
     log: PathBuf,
     node: NodeId,
@@ -77,7 +77,7 @@ impl DataDir {
         founders: &server_core::bootstrap::Founders,
         open: impl FnOnce() -> Result<T, E>,
     ) -> Result<T, E> {
-        use server_core::removal::{self, Ground};
+        use server_core::removal::{self, RemovalReason};
 
         let owner = self.log_owner_file();
         let is_new = !owner.exists() && !self.has_log_file("segment");
@@ -89,7 +89,8 @@ impl DataDir {
             founders.with_record(|record| owner.write(record))?;
         } else if is_new && !self.has_log_file("segment") {
             for path in FILES.map(|name| self.log().join(name)) {
-                removal::remove(&path, Ground::Unfinished).map_err(super::io("delete", &path))?;
+                removal::remove(&path, RemovalReason::Unfinished)
+                    .map_err(super::io("delete", &path))?;
             }
         }
         opened

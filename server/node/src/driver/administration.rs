@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 
 use super::messages::NodeError;
 
-/// A request of an operator to a group.
+/// An admin request to a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Administer {
     /// Change the members, if this node leads. Answered when the change is complete.

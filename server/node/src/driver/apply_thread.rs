@@ -20,7 +20,7 @@ use server_core::types::{GroupId, LogIndex};
 use server_core::watch::{WatchFeed, WatchHub, WatchLimits};
 
 use super::group::{AddedState, ApplyTask, Completion};
-use super::housekeeping::Chore;
+use super::housekeeping::HousekeepingTask;
 use super::inbox::{Inbox, PendingRead, Urgency};
 use super::messages::{NodeError, ReadReply};
 use super::reply_to::WakeList;
@@ -28,8 +28,8 @@ use super::storage_watch::Activity;
 use crate::layers::{Layers, StateMachineLayer};
 use crate::metrics::{GroupMetrics, Metrics};
 
-/// Size of the outcomes after which the apply thread waits until the core thread has taken them. A
-/// short entry can find large values, so the size of the entries is no limit for their outcomes.
+/// Size of the outcomes after which the apply thread waits until the core thread has taken them. A short entry can read
+/// large values, so the size of the entries does not bound their outcomes.
 const OUTCOME_BYTES_MAX: usize = 8 << 20;
 
 /// The state machines of a node.
@@ -171,14 +171,14 @@ pub(super) struct ApplyThread<S: StateStores> {
     pub(super) machines: Machines<S>,
     pub(super) states: Arc<Mutex<S>>,
     /// Tasks for the housekeeping thread.
-    pub(super) chores: Sender<Chore<S>>,
+    pub(super) chores: Sender<HousekeepingTask<S>>,
     pub(super) config: MachinesConfig,
     /// Tasks of the core thread, one list per turn.
     pub(super) tasks: Receiver<Vec<ApplyTask>>,
     pub(super) inbox: Arc<Inbox>,
     pub(super) metrics: Arc<Metrics>,
     pub(super) activity: Activity,
-    /// Reads in the queue.
+    /// Number of reads in the queue.
     pub(super) reads_waiting: Arc<AtomicUsize>,
     /// Size of the outcomes since the last wait for the core thread.
     pub(super) outcome_bytes: usize,
@@ -250,7 +250,7 @@ impl<S: StateStores> ApplyThread<S> {
             ApplyTask::TakeSnapshot { group, first } => {
                 let hosted = self.machines.get_mut(&group).expect("added before its entries");
                 let work = hosted.begin_snapshot(&first);
-                self.leave(Chore::TakeSnapshot { group, work });
+                self.leave(HousekeepingTask::TakeSnapshot { group, work });
                 Ok(None)
             }
             ApplyTask::Measure => Ok(Some(Completion::Measured(sizes(&self.machines)))),
@@ -258,7 +258,7 @@ impl<S: StateStores> ApplyThread<S> {
                 let Some(hosted) = self.machines.get(&group) else {
                     return Ok(Some(Completion::Compacted(Compacted::Nothing)));
                 };
-                self.leave(Chore::Compact(
+                self.leave(HousekeepingTask::Compact(
                     hosted.machine.store().begin_compaction(from, free_bytes),
                 ));
                 Ok(None)
@@ -274,15 +274,15 @@ impl<S: StateStores> ApplyThread<S> {
                 let Some(hosted) = self.machines.get(&group) else {
                     return Ok(Some(Completion::Scrubbed(ScrubProgress::COMPLETE)));
                 };
-                self.leave(Chore::Scrub(hosted.machine.store().begin_scrub(step)));
+                self.leave(HousekeepingTask::Scrub(hosted.machine.store().begin_scrub(step)));
                 Ok(None)
             }
             ApplyTask::ScrubFiles => {
-                self.leave(Chore::ScrubFiles);
+                self.leave(HousekeepingTask::ScrubFiles);
                 Ok(None)
             }
             ApplyTask::EndForRepair(states) => {
-                self.leave(Chore::EndForRepair(states));
+                self.leave(HousekeepingTask::EndForRepair(states));
                 Ok(None)
             }
             ApplyTask::Add { group } => {
@@ -290,19 +290,19 @@ impl<S: StateStores> ApplyThread<S> {
                 Ok(Some(Completion::StateAdded { group, result }))
             }
             ApplyTask::DiscardSetAside => {
-                self.leave(Chore::DiscardSetAside);
+                self.leave(HousekeepingTask::DiscardSetAside);
                 Ok(None)
             }
             ApplyTask::Remove { group } => {
                 let machine = self.machines.remove(&group).map(Box::new);
-                self.leave(Chore::Remove { group, machine });
+                self.leave(HousekeepingTask::Remove { group, machine });
                 Ok(None)
             }
         }
     }
 
     /// Hands a task to the housekeeping thread, which ends after this one, or ends the process.
-    fn leave(&self, chore: Chore<S>) {
+    fn leave(&self, chore: HousekeepingTask<S>) {
         let _ = self.chores.send(chore);
     }
 

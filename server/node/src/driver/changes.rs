@@ -26,8 +26,7 @@ use super::group::{
 use super::hosted::{Hosted, HostedGroups};
 use crate::layers::Layers;
 
-/// Groups that a node may host. This is more than a map can have, because a group may still be on
-/// its way out.
+/// Maximum number of groups on a node. This is more than a map can have, because a group may still await its removal.
 pub(super) const GROUPS_MAX: usize = 2 * SHARDS_MAX as usize;
 
 /// The additions and removals that are in progress.
@@ -46,7 +45,7 @@ pub(super) enum Change {
         recovered: Option<RecoveredLog>,
         reply: ChangeReply,
     },
-    /// `answer` is the result for the requests that end with this removal.
+    /// The group is being removed. `answer` is the result for the requests that end with this removal.
     Removing {
         answer: Result<(), GroupError>,
         reply: ChangeReply,

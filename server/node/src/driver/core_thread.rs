@@ -26,14 +26,14 @@ use super::directory::Directory;
 use super::group::{ApplyTask, Completion, LogTask, committed_bytes, persist_bytes};
 use super::hosted::HostedGroups;
 use super::idle::IdleTimers;
-use super::inbox::{Inbox, Intake, Lane, PendingRead, Request, Taken, Urgency, refuse_all};
+use super::inbox::{Inbox, Lane, PendingRead, QueueSelection, Request, Taken, Urgency, refuse_all};
 use super::log_budget::LogBudget;
 use super::messages::NodeError;
 use super::reclaimer::Parts;
 use super::repairs::RepairKeeper;
 use super::reply_to::WakeList;
 use super::scrub::Scrubber;
-use super::snapshot_io::{OutgoingSnapshot, SentSnapshot};
+use super::snapshot_io::{OutgoingSnapshot, SnapshotCallback};
 use super::space_keeper::SpaceKeeper;
 use super::storage_watch::StorageWatch;
 use super::ticker::Ticker;
@@ -60,7 +60,7 @@ pub trait PeerSender: Send {
     fn members(&mut self, addresses: &BTreeMap<u64, String>);
 
     /// Sends a snapshot in the background, and calls `done` once with the result.
-    fn send_snapshot(&mut self, snapshot: OutgoingSnapshot, done: SentSnapshot);
+    fn send_snapshot(&mut self, snapshot: OutgoingSnapshot, done: SnapshotCallback);
 }
 
 /// The state of the core thread.
@@ -113,9 +113,9 @@ impl CoreThread {
         }
         loop {
             let intake = if self.outbox.is_backlogged() {
-                Intake::CompletionsOnly
+                QueueSelection::CompletionsOnly
             } else {
-                Intake::Everything
+                QueueSelection::Everything
             };
             let tick = self.ticker.next();
             let deadline = self.idle_timers.next().map_or(tick, |at| at.min(tick));
@@ -155,7 +155,7 @@ impl CoreThread {
             return;
         }
         while is_waiting() {
-            let taken = self.inbox.take(Intake::Everything, Instant::now() + tick);
+            let taken = self.inbox.take(QueueSelection::Everything, Instant::now() + tick);
             for (_, lane) in taken.lanes {
                 refuse_all(lane.requests, Rejection::NotLeader { leader: None }.into());
             }
@@ -173,8 +173,8 @@ impl CoreThread {
         }
     }
 
-    /// Ticks come last, so that after a pause the replicas see the messages that arrived before
-    /// time passes.
+    /// Feeds one turn's inputs to the replicas. Ticks come last, so that after a pause they see the waiting messages
+    /// before time passes.
     fn step_all(&mut self, taken: Taken) {
         for completion in taken.completions {
             self.complete(completion);
@@ -409,7 +409,7 @@ impl CoreThread {
         }
         for SendSnapshot { to, message, position } in effects.snapshots {
             let inbox = Arc::clone(&self.inbox);
-            let done: SentSnapshot = Box::new(move |ok| {
+            let done: SnapshotCallback = Box::new(move |ok| {
                 let sent = Completion::SnapshotSent { group, to, position, ok };
                 inbox.complete([sent], Urgency::Now);
             });
@@ -454,8 +454,7 @@ impl RequestIds {
     }
 }
 
-/// The log and apply threads end only after the core thread, or end the process, so sends cannot
-/// fail.
+/// Sends cannot fail: the log and apply threads end only after the core thread, or end the process.
 impl Outbox {
     pub(super) fn new(
         log: Sender<LogTask>,
@@ -488,8 +487,8 @@ impl Outbox {
         }
     }
 
-    /// On a follower no client waits for the outcomes, so applying is not urgent unless much waits
-    /// or the configuration changes.
+    /// Queues entries for the apply thread. On a follower no client waits for them, so they are not urgent unless the
+    /// backlog is large or the configuration changes.
     fn apply(&mut self, group: GroupId, entries: Vec<CommittedEntry>, is_awaited: bool) {
         if !entries.is_empty() {
             let bytes = committed_bytes(&entries);

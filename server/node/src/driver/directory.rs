@@ -36,7 +36,7 @@ struct Entry {
     watches: WatchHub,
     staging: Arc<CountedStaging>,
     repairs: Repairs,
-    /// Weak, so that a snapshot that its replica gave up is removed.
+    /// The newest snapshot. Weak, so that a snapshot which its replica has dropped is removed.
     newest_snapshot: Option<Weak<dyn SnapshotSource>>,
 }
 

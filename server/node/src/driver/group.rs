@@ -48,7 +48,7 @@ pub enum GroupError {
     Failed {
         /// The group.
         group: GroupId,
-        /// Their error.
+        /// The error message of the store or engine.
         reason: String,
     },
     /// The node shut down before it was done.
@@ -71,7 +71,7 @@ pub(super) enum GroupChange {
 pub(super) enum LogTask {
     /// Writes the batches of one turn, of all groups.
     Write(Vec<(GroupId, Persist)>),
-    /// The same, with a sync even if the batches or the settings ask for none.
+    /// Like `Write`, but with a sync even if the batches or the settings ask for none.
     WriteDurably(Vec<(GroupId, Persist)>),
     /// Creates the log of a new group.
     Add { group: GroupId, configuration: Configuration },
@@ -101,7 +101,7 @@ pub(super) enum ApplyTask {
     TakeSnapshot { group: GroupId, first: Configuration },
     /// Reports the sizes of all states.
     Measure,
-    /// Compacts a part of the state, on a disk with so much free space.
+    /// Compacts a part of the state, given `free_bytes` of free disk space.
     Compact { group: GroupId, from: Option<Bytes>, free_bytes: u64 },
     /// Removes all snapshots but the newest. Afterwards `retained` are kept again.
     DropOldSnapshots { group: GroupId, retained: usize },
@@ -135,7 +135,7 @@ pub(super) enum Completion {
         leases: Vec<LeaseChange>,
         bytes: usize,
     },
-    /// The apply thread waits until this is dropped.
+    /// Backpressure: the apply thread waits until this is dropped.
     Awaited(std::sync::mpsc::Sender<()>),
     Scrubbed(ScrubProgress),
     Installed {

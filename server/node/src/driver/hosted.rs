@@ -33,7 +33,7 @@ pub(super) struct Hosted {
     repairs: Option<Repairs>,
     /// A snapshot that arrived in this turn.
     received: Option<ReceivedSnapshot>,
-    /// Ticks that are still held back; see [`Hosted::new`].
+    /// Ticks still to skip, so that the preferred leader campaigns first; see [`Hosted::new`].
     held_back: usize,
     touched: bool,
 }
@@ -50,7 +50,7 @@ pub(super) struct Pending {
 /// All replicas of a node, and those that had inputs in this turn.
 #[derive(Default)]
 pub(super) struct HostedGroups {
-    /// The newest commands that the replicas admit; none: all that they know.
+    /// The newest command version that the replicas admit; `None` for all that they know.
     command_version: Option<u32>,
     hosted: BTreeMap<GroupId, Hosted>,
     touched: Vec<GroupId>,
@@ -222,7 +222,7 @@ impl HostedGroups {
         self.hosted.remove(&group).is_some()
     }
 
-    /// A replica that gets an input. Its effects are performed in this turn.
+    /// Returns a replica for an input, and marks it so that its effects are performed in this turn.
     pub(super) fn touch(&mut self, group: GroupId) -> Option<&mut Hosted> {
         let hosted = self.hosted.get_mut(&group)?;
         if !hosted.touched {

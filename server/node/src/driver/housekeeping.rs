@@ -16,7 +16,7 @@ use super::scrub::ScrubbedDirectory;
 use crate::metrics::Metrics;
 
 /// A task of the thread. Tasks are performed in order.
-pub(super) enum Chore<S: StateStores> {
+pub(super) enum HousekeepingTask<S: StateStores> {
     /// Finish a snapshot that a state machine has begun.
     TakeSnapshot { group: GroupId, work: SnapshotWork },
     /// Compact a part of a state.
@@ -35,7 +35,7 @@ pub(super) enum Chore<S: StateStores> {
 
 /// The state of the thread.
 pub(super) struct Housekeeping<S: StateStores> {
-    pub(super) chores: Receiver<Chore<S>>,
+    pub(super) chores: Receiver<HousekeepingTask<S>>,
     pub(super) states: Arc<Mutex<S>>,
     pub(super) directory: Option<Box<dyn ScrubbedDirectory>>,
     pub(super) inbox: Arc<Inbox>,
@@ -47,14 +47,16 @@ impl<S: StateStores> Housekeeping<S> {
     pub(super) fn run(self) -> Result<(), StateMachineError> {
         while let Ok(chore) = self.chores.recv() {
             let completion = match chore {
-                Chore::TakeSnapshot { group, work } => self.take_snapshot(group, work)?,
-                Chore::Compact(work) => Completion::Compacted(work()),
-                Chore::Scrub(work) => Completion::Scrubbed(work()?),
-                Chore::ScrubFiles => {
+                HousekeepingTask::TakeSnapshot { group, work } => {
+                    self.take_snapshot(group, work)?
+                }
+                HousekeepingTask::Compact(work) => Completion::Compacted(work()),
+                HousekeepingTask::Scrub(work) => Completion::Scrubbed(work()?),
+                HousekeepingTask::ScrubFiles => {
                     let damaged = self.directory.as_ref().map_or(0, |data| data.mend_small_files());
                     Completion::Scrubbed(ScrubProgress { damaged, ..ScrubProgress::COMPLETE })
                 }
-                Chore::EndForRepair(states) => {
+                HousekeepingTask::EndForRepair(states) => {
                     if let Some(directory) = &self.directory {
                         directory.prepare_repair(&states);
                     }
@@ -62,11 +64,11 @@ impl<S: StateStores> Housekeeping<S> {
                         "the scrub has found damage, and the next start repairs it from a peer";
                     return Err(StateStoreError::Corrupt(reason.to_owned()).into());
                 }
-                Chore::DiscardSetAside => {
+                HousekeepingTask::DiscardSetAside => {
                     self.states.lock().unwrap_or_else(PoisonError::into_inner).discard_set_aside();
                     continue;
                 }
-                Chore::Remove { group, machine } => {
+                HousekeepingTask::Remove { group, machine } => {
                     drop(machine);
                     self.states.lock().unwrap_or_else(PoisonError::into_inner).remove(group)?;
                     Completion::StateRemoved { group }

@@ -20,23 +20,23 @@ use super::messages::{KeptAlive, NodeError, ReadReply, WriteReply};
 use super::reply_to::{ReplyTo, WakeList};
 use super::snapshot_io::IncomingSnapshot;
 
-/// Requests of clients that may wait, of all groups.
+/// Maximum number of queued client requests, for all groups together.
 const REQUESTS_MAX: usize = 16_384;
-/// Messages of peers that may wait, of all groups.
+/// Maximum number of queued peer messages, for all groups together.
 const MESSAGES_MAX: usize = 65_536;
-/// Size of the entries in them.
+/// Maximum size of the entries in the queued peer messages.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 /// One group may use up this fraction (1/n) of each of these limits.
 const LANE_SHARE: usize = 2;
-/// Requests of one group that are taken in one turn.
+/// Maximum number of one group's requests that are taken in one turn.
 const TURN_REQUESTS_MAX: usize = 1_024;
-/// Messages to one group that are taken in one turn.
+/// Maximum number of messages to one group that are taken in one turn.
 const TURN_MESSAGES_MAX: usize = 1_024;
-/// Size of the entries in them. One message is always taken, whatever its size.
+/// Maximum size of the entries in the messages of one turn. One message is always taken, whatever its size.
 const TURN_MESSAGE_BYTES_MAX: usize = 8 << 20;
-/// Groups that may wait to be added or removed.
+/// Maximum number of groups that wait to be added or removed.
 const CHANGES_MAX: usize = 64;
-/// Snapshots of peers that may wait to be installed.
+/// Maximum number of received snapshots that wait to be installed.
 const SNAPSHOTS_MAX: usize = 16;
 
 /// A request to a group.
@@ -79,7 +79,7 @@ pub(super) struct PendingRead {
 
 /// The queues that a turn takes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Intake {
+pub(super) enum QueueSelection {
     Everything,
     CompletionsOnly,
 }
@@ -142,7 +142,7 @@ impl Drop for LateWakeup<'_> {
     fn drop(&mut self) {
         let mut queues = self.0.lock();
         queues.has_late_wakeup = false;
-        if queues.has_any(Intake::Everything) {
+        if queues.has_any(QueueSelection::Everything) {
             self.0.notify(queues);
         }
     }
@@ -192,10 +192,10 @@ impl Lane {
 }
 
 impl Queues {
-    fn has_any(&self, intake: Intake) -> bool {
+    fn has_any(&self, intake: QueueSelection) -> bool {
         let others =
             !self.lanes.is_empty() || !self.changes.is_empty() || !self.snapshots.is_empty();
-        !self.completions.is_empty() || (intake == Intake::Everything && others)
+        !self.completions.is_empty() || (intake == QueueSelection::Everything && others)
     }
 
     /// Is there room for a request?
@@ -347,7 +347,7 @@ impl Inbox {
     }
 
     /// Takes the inputs of one turn. If there are none, waits for one until the deadline.
-    pub(super) fn take(&self, intake: Intake, deadline: Instant) -> Taken {
+    pub(super) fn take(&self, intake: QueueSelection, deadline: Instant) -> Taken {
         let mut queues = self.lock();
         while !queues.has_any(intake) && !queues.closed {
             let left = deadline.saturating_duration_since(Instant::now());
@@ -368,10 +368,10 @@ impl Inbox {
         };
         if queues.closed {
             taken.lanes = mem::take(&mut queues.lanes).into_iter().collect();
-        } else if intake == Intake::Everything {
+        } else if intake == QueueSelection::Everything {
             taken.lanes = queues.take_turn();
         }
-        if intake == Intake::Everything || queues.closed {
+        if intake == QueueSelection::Everything || queues.closed {
             taken.changes = mem::take(&mut queues.changes);
             taken.snapshots = mem::take(&mut queues.snapshots);
         }
@@ -465,7 +465,7 @@ mod tests {
         let inbox = Inbox::default();
         fill(&inbox, NOISY);
         inbox.request(QUIET, request()).unwrap();
-        let taken = inbox.take(Intake::Everything, Instant::now());
+        let taken = inbox.take(QueueSelection::Everything, Instant::now());
         let sizes: Vec<_> = taken
             .lanes
             .iter()
@@ -474,7 +474,7 @@ mod tests {
         assert_eq!(sizes, [(NOISY, TURN_REQUESTS_MAX, TURN_MESSAGES_MAX), (QUIET, 1, 0)]);
         // The rest comes with the next turns, in order. After that there is room again.
         let mut next = TURN_MESSAGES_MAX as u64;
-        while let [(_, lane)] = &inbox.take(Intake::Everything, Instant::now()).lanes[..] {
+        while let [(_, lane)] = &inbox.take(QueueSelection::Everything, Instant::now()).lanes[..] {
             for message in &lane.messages {
                 assert_eq!(message.index, next);
                 next += 1;
@@ -495,7 +495,7 @@ mod tests {
         let fit = (0..).take_while(|_| inbox.message(NOISY, large())).count();
         assert_eq!(fit, (MESSAGE_BYTES_MAX / 2) / message_bytes(&large()));
         assert!(inbox.message(QUIET, large()));
-        let taken = inbox.take(Intake::Everything, Instant::now());
+        let taken = inbox.take(QueueSelection::Everything, Instant::now());
         let first = &taken.lanes[0].1;
         assert!(first.messages.len() <= 8 && !first.messages.is_empty());
     }
@@ -505,7 +505,7 @@ mod tests {
         let inbox = Inbox::default();
         let (requests, _) = fill(&inbox, NOISY);
         inbox.close();
-        let taken = inbox.take(Intake::CompletionsOnly, Instant::now());
+        let taken = inbox.take(QueueSelection::CompletionsOnly, Instant::now());
         assert!(taken.closed && taken.lanes[0].1.requests.len() == requests);
         assert_eq!(inbox.request(QUIET, request()), Err(NodeError::Stopping));
     }

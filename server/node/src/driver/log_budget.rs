@@ -2,7 +2,7 @@
 
 use server_core::replica::Replica;
 
-/// Size of the entries in memory, of all groups. New entries stay in memory until they are applied,
+/// Maximum size of the entries in memory, for all groups together. New entries stay in memory until they are applied,
 /// and have limits of their own.
 const MEMORY_BYTES_MAX: u64 = 128 << 20;
 
@@ -10,7 +10,7 @@ const MEMORY_BYTES_MAX: u64 = 128 << 20;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct LogBudget {
     memory_bytes_max: u64,
-    /// Size of all entries, in memory or not, while some are kept only for followers that catch up.
+    /// Maximum size of all entries, in memory or not, while some are kept only for lagging followers.
     kept_bytes_max: u64,
 }
 

@@ -17,12 +17,12 @@ use super::inbox::{Inbox, Urgency};
 use super::storage_watch::Activity;
 use crate::metrics::Metrics;
 
-/// Size of the entries in one write. Further entries wait for the next one.
+/// Maximum size of the entries in one write. Further entries wait for the next one.
 const GROUP_COMMIT_BYTES_MAX: usize = 8 << 20;
-/// Size of the entries in one read. Writes wait meanwhile.
+/// Maximum size of the entries in one read. Writes wait meanwhile.
 const PAGE_BYTES_MAX: u64 = 4 << 20;
 const PAGE_BYTES_MIN: u64 = 1 << 20;
-/// Size of one page for each group. After a start all groups may read at once.
+/// Maximum total size of one page per group. After a start all groups may read at once.
 const ALL_PAGES_BYTES: u64 = 16 << 20;
 
 /// The time at which the log is synced to disk.

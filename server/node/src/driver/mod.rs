@@ -67,7 +67,7 @@ pub use log_thread::Fsync;
 pub use messages::{Answered, Ask, KeptAlive, NodeError, ReadReply, WriteReply};
 pub use node::{Node, NodeConfig, NodeHandle, StartError};
 pub use reply_to::AnswerSink;
-pub use snapshot_io::{OutgoingSnapshot, SentSnapshot};
+pub use snapshot_io::{OutgoingSnapshot, SnapshotCallback};
 pub use stores::prepare_state;
 #[cfg(feature = "rocksdb")]
 pub(crate) use {node::OnDisk, scrub::ScrubbedDirectory};

@@ -45,7 +45,7 @@ use super::stores::Stores;
 use super::ticker::Ticker;
 use crate::layers::Layers;
 use crate::metrics::Metrics;
-use crate::space::{FittingStaging, SpaceConfig};
+use crate::space::{SpaceCheckedStaging, SpaceConfig};
 
 /// The configuration of a node.
 #[derive(Debug, Clone)]
@@ -60,21 +60,21 @@ pub struct NodeConfig {
     pub addresses: BTreeMap<u64, String>,
     /// Time between ticks, the same as the replicas'.
     pub tick: Duration,
-    /// The time at which the log is synced.
+    /// When the log is synced.
     pub fsync: Fsync,
     /// Has no effect: see [`ReplicaConfig::sessions_max`].
     pub sessions_max: usize,
     /// Metrics of the node.
     pub metrics: Arc<Metrics>,
-    /// The layers between its parts.
+    /// Hooks between the node's parts.
     pub layers: Arc<dyn Layers>,
 }
 
 /// The configuration that only a node with a data directory has.
 pub struct OnDisk {
-    /// The node keeps within its disk and its quota.
+    /// The limits on disk space and the quota.
     pub space: SpaceConfig,
-    /// Its groups use no newer commands.
+    /// The newest command version that the node's groups may use.
     pub command_version: u32,
     pub(crate) scrubbed: Box<dyn ScrubbedDirectory>,
 }
@@ -441,12 +441,12 @@ impl NodeHandle {
     pub fn staging(&self, group: GroupId) -> Option<Arc<dyn SnapshotStaging>> {
         let staging = self.directory.staging(group)?;
         Some(match self.space.clone() {
-            Some(space) => Arc::new(FittingStaging { staging, space }),
+            Some(space) => Arc::new(SpaceCheckedStaging { staging, space }),
             None => staging,
         })
     }
 
-    /// The room for the addition of a group; none if this node has no limits on space.
+    /// Tracks whether there is disk space to add a group; `None` if this node has no limits on space.
     pub(crate) fn addition_space(&self) -> Option<&crate::space::AdditionSpace> {
         self.space.as_ref().map(|space| &*space.addition)
     }

@@ -29,10 +29,10 @@ use server_core::replica::Input;
 use server_core::state_machine::{Compacted, StateSize};
 use server_core::types::{GroupId, LogIndex};
 
-/// With more room than this, writes leave their garbage to the ordinary snapshots and compactions.
-/// Deletes do not, because they are too small to cause any.
+/// Free space above which garbage from writes is left to the ordinary snapshots and compactions. Garbage from deletes
+/// is not, because deletes are too small to trigger those.
 const ROOM_BYTES_MAX: u64 = 1 << 30;
-/// Growth of a log that is not worth a pass.
+/// Minimum growth of a log that is worth a reclaiming pass.
 const LOG_GROWTH_BYTES_MIN: u64 = 1 << 20;
 /// The pause after a pass is as long as the pass, within these limits.
 const PAUSE_MIN: Duration = Duration::from_millis(200);
@@ -49,7 +49,7 @@ pub(super) struct Parts<'a> {
     pub(super) request_ids: &'a mut RequestIds,
 }
 
-/// The state of the passes.
+/// Frees the space of deleted and overwritten data, in passes over the groups.
 pub(super) struct Reclaimer {
     config: SpaceConfig,
     step: Step,
@@ -59,7 +59,7 @@ pub(super) struct Reclaimer {
     has_failed: bool,
     /// The counts of each group when its last visit began.
     baselines: BTreeMap<GroupId, Baseline>,
-    /// Logs that are cut up to these entries as soon as the followers have them.
+    /// The index up to which each log is compacted as soon as the followers have those entries.
     cuts: BTreeMap<GroupId, LogIndex>,
 }
 
@@ -233,7 +233,7 @@ impl Reclaimer {
         }
     }
 
-    /// Gives up the snapshots before the newest one, and the log behind it.
+    /// Drops the snapshots before the newest one, and the log entries that it covers.
     fn release(&mut self, group: GroupId, hosted: &mut Hosted, outbox: &mut Outbox) {
         hosted.snapshots.truncate(1);
         let retained = self.config.snapshots_retained;

@@ -30,7 +30,7 @@ fn hand_over(fragments: Fragments, groups: &mut HostedGroups) {
     }
 }
 
-/// The work of the core thread. Files are set aside only at the start of a process.
+/// The core thread's part in repairs. Files are set aside only at the start of a process.
 #[derive(Debug, Default)]
 pub(super) struct RepairKeeper {
     has_discarded: bool,
@@ -66,7 +66,7 @@ impl RepairKeeper {
         }
     }
 
-    /// Gives those pages to their replicas.
+    /// Gives the pages of fragments that were read to their replicas.
     pub(super) fn end_read(&mut self, fragments: Fragments, groups: &mut HostedGroups) {
         self.is_reading = false;
         hand_over(fragments, groups);

@@ -14,7 +14,7 @@ pub trait AnswerSink: Send + Sync {
     /// answer of a round.
     fn answer(&self, tag: u64, answer: Result<Answered, NodeError>) -> Option<Waker>;
 
-    /// Does nobody wait for the answers any more? Then writes that have not begun are skipped.
+    /// Whether the receiver of the answers is gone. If so, writes that have not begun are skipped.
     fn is_closed(&self) -> bool {
         false
     }

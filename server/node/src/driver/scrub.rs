@@ -23,7 +23,7 @@ use super::scrub_repair::{ScrubRepair, Subject};
 use crate::metrics::Metrics;
 
 const BYTES_PER_SECOND: f64 = (4 << 20) as f64;
-/// Writes wait during a step of the log.
+/// Bytes of the log that one scrub step verifies. Writes wait meanwhile.
 const LOG_STEP_BYTES: u64 = 1 << 20;
 const STATE_STEP_BYTES: u64 = 4 << 20;
 /// The time from the start of the node to its first pass.

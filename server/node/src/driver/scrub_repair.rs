@@ -25,10 +25,11 @@ use super::hosted::HostedGroups;
 /// The start of a message's context, which an encoded [`Question`] or [`Answer`] follows.
 const QUESTION: &[u8] = b"scrub?";
 const ANSWER: &[u8] = b"scrub!";
-/// Rounds in a row that must allow the end, so that two nodes learn of each other's wish before.
+/// Number of consecutive rounds that must allow the node to exit, so that two nodes first learn of each other's wish
+/// to.
 const ROUNDS: u32 = 3;
 
-/// Files that a start repairs as a whole.
+/// A set of files that a restart repairs as a whole.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Subject {
     Log,
@@ -42,7 +43,7 @@ struct Question {
     damage_age_ms: Option<u64>,
 }
 
-/// Only a replica that has its data and whose storage is not stuck answers.
+/// A peer's answer to a [`Question`]. Only a replica that has its data and whose storage is not stuck answers.
 #[derive(Clone, Copy, prost::Message)]
 struct Answer {
     #[prost(bool, tag = "1")]
@@ -59,7 +60,7 @@ struct Checked {
     at: Instant,
 }
 
-/// The results of the scrub, and the answers of the peers.
+/// Decides, from the scrub's results and the peers' answers, when the node may exit to repair damage.
 #[derive(Debug)]
 pub(super) struct ScrubRepair {
     node: NodeId,
@@ -185,7 +186,7 @@ impl ScrubRepair {
         }
     }
 
-    /// Hands over the groups that this node should not lead. Returns whether the answers allow its end.
+    /// Hands over the groups that this node should not lead. Returns whether the peers' answers allow it to exit.
     fn prepare_end(&mut self, groups: &mut HostedGroups) -> bool {
         let (mut can_repair, mut keeps_majorities) = (true, true);
         for (group, hosted) in groups.iter_mut() {

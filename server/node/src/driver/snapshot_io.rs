@@ -22,7 +22,7 @@ pub struct OutgoingSnapshot {
 }
 
 /// Called once, from any thread, with true if the snapshot was sent.
-pub type SentSnapshot = Box<dyn FnOnce(bool) + Send>;
+pub type SnapshotCallback = Box<dyn FnOnce(bool) + Send>;
 
 /// A verified snapshot from a peer, with the message that announced it.
 pub(super) struct IncomingSnapshot {
@@ -40,7 +40,7 @@ impl fmt::Debug for IncomingSnapshot {
 #[derive(Debug)]
 pub(super) struct CountedStaging {
     staging: Arc<dyn SnapshotStaging>,
-    /// Each sink has a clone.
+    /// Counts the open sinks, each of which holds a clone.
     sinks: Arc<()>,
 }
 

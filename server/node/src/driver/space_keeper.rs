@@ -18,25 +18,25 @@ use super::hosted::{Hosted, HostedGroups};
 use super::reclaimer::{Parts, Reclaimer};
 use crate::metrics::Metrics;
 use crate::space::{
-    Ledger, Report, Room, SpaceConfig, SpaceLimit, adds_data, disk_room, quota_room,
+    Report, Room, SpaceConfig, SpaceLedger, SpaceLimit, adds_data, disk_room, quota_room,
 };
 
 /// Interval at which the states are measured.
 const MEASURE_INTERVAL: Duration = Duration::from_millis(100);
-/// Election timeouts after which a silent peer counts as down, and its lack of room is ignored.
+/// Number of election timeouts after which a silent peer counts as down, and its lack of disk space is ignored.
 const REPORT_LIFETIME_TIMEOUTS: u32 = 4;
 /// Interval between entries that are proposed only because a replica awaits one.
 const ENTRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Knows the room of this node and its followers, and reclaims space when there is little.
+/// Tracks the free space of this node and its followers, and reclaims space when it is low.
 pub(super) struct SpaceKeeper {
     config: SpaceConfig,
     metrics: Arc<Metrics>,
-    /// The room that the tighter limit leaves.
+    /// The space left for writes under the tighter limit, of disk and quota.
     room: Option<Room>,
-    ledger: Ledger,
+    ledger: SpaceLedger,
     pub(super) reclaimer: Reclaimer,
-    /// None while the apply thread is measuring.
+    /// The time of the next measurement; `None` while the apply thread is measuring.
     next_measurement: Option<Instant>,
     /// The sizes that the apply thread has reported since the last tick.
     sizes: Option<BTreeMap<GroupId, StateSize>>,
@@ -58,7 +58,7 @@ impl SpaceKeeper {
         let lifetime_ticks = election_ticks.saturating_mul(REPORT_LIFETIME_TIMEOUTS);
         metrics.space.quota_bytes.set(config.limits.quota_bytes);
         let mut keeper = SpaceKeeper {
-            ledger: Ledger::new(replica.id, replica.tick.saturating_mul(lifetime_ticks)),
+            ledger: SpaceLedger::new(replica.id, replica.tick.saturating_mul(lifetime_ticks)),
             reclaimer: Reclaimer::new(now, config.clone()),
             config,
             metrics,
@@ -72,7 +72,7 @@ impl SpaceKeeper {
         keeper
     }
 
-    /// Refuses a write that adds data, if this node leads and a voter has no room for it.
+    /// Refuses a write that adds data, if this node leads and a voter has no space for it.
     pub(super) fn admit(
         &mut self,
         hosted: &mut Hosted,
@@ -92,7 +92,7 @@ impl SpaceKeeper {
         self.ledger.admit(command.encoded_len() as u64, applies)
     }
 
-    /// The nodes with exhausted disks, if the other active voters are a majority.
+    /// The nodes with exhausted disks that writes can do without, because the other active voters are a majority.
     fn dispensable(&self, hosted: &mut Hosted) -> Vec<NodeId> {
         let exhausted = self.ledger.exhausted();
         if exhausted.is_empty() {
@@ -109,14 +109,14 @@ impl SpaceKeeper {
         if hosted.configuration().has_majority(is_healthy) { exhausted } else { Vec::new() }
     }
 
-    /// Could tables that are kept beyond their compaction use up the room on the disk?
+    /// Whether tables that are kept beyond their compaction could fill the disk.
     pub(super) fn is_short_of_disk(&self) -> bool {
         let metrics = &self.metrics.space;
         let needed = metrics.disk_reserve_bytes.get().saturating_add(metrics.state_bytes.get());
         self.config.disk.free_bytes().is_some_and(|free| free < needed)
     }
 
-    /// Adds this node's report to a message that it sends.
+    /// Adds this node's report of its free space to an outgoing message.
     pub(super) fn report(&self, group: GroupId, message: &mut eraftpb::Message) {
         if Report::travels_on(message)
             && let Some(room) = self.room
@@ -126,7 +126,7 @@ impl SpaceKeeper {
         }
     }
 
-    /// Reads the report in a peer's message.
+    /// Reads the report of free space in a peer's message.
     pub(super) fn hear(&mut self, group: GroupId, message: &eraftpb::Message) {
         if Report::travels_on(message) {
             let report = Report::of(message);
@@ -137,7 +137,7 @@ impl SpaceKeeper {
         }
     }
 
-    /// Computes the room from the sizes of the states.
+    /// Computes the space left for writes from the sizes of the states.
     pub(super) fn measured(&mut self, now: Instant, sizes: BTreeMap<GroupId, StateSize>) {
         let states = sizes.values().copied().sum();
         let disk = disk_room(self.config.limits, self.config.disk.free_bytes(), states);

@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use server_core::consensus::StorageWait;
 
-/// Election timeouts after which an earlier wait counts half.
+/// Half-life of a past storage wait, in election timeouts.
 const HALF_LIFE_TIMEOUTS: f64 = 2.0;
-/// Election timeouts that a finished wait counts at most, so that a healed node can soon take over.
+/// Cap on how long a finished wait counts as, in election timeouts, so that a healed node can soon take over.
 const REMEMBERED_TIMEOUTS: f64 = 3.0;
 
 /// Counts the starts and the ends of one thread's operations, so it is odd during an operation.
@@ -58,7 +58,7 @@ impl StorageWatch {
         self.is_stuck
     }
 
-    /// Measures after so many ticks, and logs a change.
+    /// Measures the storage wait after `ticks` more ticks, and logs a change.
     pub(super) fn advance(&mut self, ticks: usize) -> StorageWait {
         for thread in &mut self.threads {
             let count = thread.activity.0.load(Ordering::Relaxed);

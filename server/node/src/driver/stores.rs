@@ -18,7 +18,7 @@ use server_core::types::{GroupId, LogIndex, NodeId};
 use super::apply_thread::{Machine, MachinesConfig};
 use super::node::StartError;
 
-/// Does to the state of a group what the start of this node does before it opens the state.
+/// Prepares the state of a group as the node's start does before it opens the state.
 pub fn prepare_state<S: StateStores>(
     node: NodeId,
     log: &mut dyn LogStore,
@@ -148,7 +148,7 @@ impl<S: StateStores> Stores<'_, S> {
     }
 }
 
-/// Is the state damaged or gone? An error of the disk is neither: it may pass.
+/// Whether the state is damaged or missing. An I/O error is neither, because it may be transient.
 fn is_lost_state(error: &StartError) -> bool {
     match error {
         StartError::State(StateMachineError::Store(error)) => error.is_damage(),

@@ -99,7 +99,7 @@ impl PeerSender for NoPeers {
 
     fn members(&mut self, _addresses: &BTreeMap<u64, String>) {}
 
-    fn send_snapshot(&mut self, _snapshot: OutgoingSnapshot, done: SentSnapshot) {
+    fn send_snapshot(&mut self, _snapshot: OutgoingSnapshot, done: SnapshotCallback) {
         done(false);
     }
 }

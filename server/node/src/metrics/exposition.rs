@@ -65,7 +65,7 @@ impl Collector for Scrape {
 }
 
 impl Scrape {
-    /// The names of these are those of the store that this one replaces; keep them.
+    /// Encodes the metrics of the groups. Their names are those of the store that this one replaces; keep them.
     fn groups(&self, encoder: &mut DescriptorEncoder) -> fmt::Result {
         let each = |number: fn(&GroupView) -> u64| {
             self.groups.iter().map(move |it| (group(it.group), number(it)))
@@ -297,7 +297,7 @@ fn gauges(
     Ok(())
 }
 
-/// The names that Prometheus sees end in `_total`.
+/// Encodes counters. The names that Prometheus sees end in `_total`.
 fn counters(
     encoder: &mut DescriptorEncoder,
     name: &str,
@@ -348,7 +348,7 @@ mod tests {
         GroupView { group: 0, status, is_healthy: true, log_entries: 20 }
     }
 
-    /// The seven names that others' dashboards know, as they must stand in the text.
+    /// Existing dashboards rely on these seven metric names, so they must appear exactly like this.
     #[test]
     fn the_seven_names_are_exact() {
         let metrics = Arc::new(Metrics::default());

@@ -96,12 +96,12 @@ impl Histogram {
         self.buckets.iter().map(|bucket| bucket.load(Ordering::Relaxed)).sum()
     }
 
-    /// All of them together, in seconds.
+    /// The sum of all observed durations, in seconds.
     pub(crate) fn sum_seconds(&self) -> f64 {
         Duration::from_nanos(self.sum_ns.load(Ordering::Relaxed)).as_secs_f64()
     }
 
-    /// Upper bound of each bucket in seconds, and what it alone counted.
+    /// The upper bound of each bucket in seconds, and its own (not cumulative) count.
     pub fn buckets(&self) -> Vec<(f64, u64)> {
         let bounds = BOUNDS_NS.iter().map(|ns| Duration::from_nanos(*ns).as_secs_f64());
         let counts = self.buckets.iter().map(|bucket| bucket.load(Ordering::Relaxed));

@@ -55,7 +55,7 @@ pub enum Refused {
     Token,
     /// A token whose role does not allow what was asked for.
     Permission,
-    /// Someone who spoke the peers' protocol and is no peer of this node.
+    /// A caller that used the peer protocol but is not a peer of this node.
     Peer,
 }
 
@@ -68,7 +68,7 @@ pub const REFUSALS: &[(Refused, &str)] = &[
     (Refused::Peer, "peer"),
 ];
 
-/// Names of limits, as they travel in `ErrorDetail.limit`; what is none of them counts as the last.
+/// Names of limits, as sent in `ErrorDetail.limit`. An unknown name counts as the last one.
 pub const LIMITS: &[&str] = &[
     "key-bytes",
     "value-bytes",
@@ -152,9 +152,9 @@ pub struct PeerMetrics {
 #[derive(Debug, Default)]
 pub struct SpaceMetrics {
     pub(crate) log_directory_bytes: Gauge,
-    /// With the snapshots.
+    /// Size of the state directory, including the snapshots.
     pub(crate) state_directory_bytes: Gauge,
-    /// The damaged files in both directories.
+    /// Size of the damaged files that were set aside, of the log and of the states.
     pub(crate) set_aside_bytes: Gauge,
     /// The size that counts towards the quota.
     pub(crate) state_bytes: Gauge,
@@ -181,7 +181,7 @@ pub(crate) struct ScrubMetrics {
 pub struct Metrics {
     /// Open connections of clients and peers.
     pub connections: Gauge,
-    /// From the call of the log store to its return, with the sync.
+    /// Duration of a write to the log store, including the sync.
     pub fsync: Histogram,
     /// Requests that wait for the core thread.
     pub inbox_requests: Gauge,
@@ -207,7 +207,7 @@ pub struct Metrics {
     pub(crate) scrub: ScrubMetrics,
     /// 1 while the log or a state does not answer.
     pub(crate) storage_is_stuck: Gauge,
-    /// The newest commands that the node allows.
+    /// The newest command version that the node allows.
     pub command_version: Gauge,
     refused: [Counter; REFUSALS.len()],
     limits: [Counter; LIMITS.len()],
@@ -218,7 +218,7 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Counts someone who was turned away.
+    /// Counts a refused connection or request.
     pub fn refused(&self, what: Refused) {
         self.refused[what as usize].increment();
     }

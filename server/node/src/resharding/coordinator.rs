@@ -24,10 +24,10 @@ use super::groups::{Groups, Unreached};
 const INTERVAL: Duration = Duration::from_millis(100);
 /// Time without progress after which a new group is abandoned if it has no keys yet.
 const CREATION_TROUBLE_MAX: Duration = Duration::from_secs(30);
-/// Time without progress after which keys return that no group serves. It is shorter because
-/// sessions wait for the new group too.
+/// Time without progress after which frozen keys, which no group serves, return to their source. It is shorter than
+/// `CREATION_TROUBLE_MAX` because sessions wait for the new group too.
 const MOVING_TROUBLE_MAX: Duration = Duration::from_secs(10);
-/// Size of an entry with sessions, at most. Followers could not receive much larger ones.
+/// Maximum size of an entry with sessions. Followers could not receive much larger ones.
 const SESSIONS_BYTES_MAX: usize = 16 << 20;
 
 /// The reason why a step of a migration failed. It is repeated, on this node or by the next leader.
@@ -74,7 +74,7 @@ pub enum StepError {
     },
 }
 
-/// Runs until it is dropped.
+/// The coordinator's loop. Runs until the future is dropped.
 pub(super) async fn run(shared: &Shared) {
     // The time of the first failure since the last progress.
     let mut failing_since: Option<Instant> = None;
@@ -155,7 +155,7 @@ pub async fn current_map(shared: &impl Groups) -> Result<ShardMap, StepError> {
     }
 }
 
-/// Replaces the map by one that follows from it; false if another one took its place before.
+/// Replaces the map by its successor. Returns false if the map has changed meanwhile.
 pub async fn change_map(
     shared: &impl Groups,
     before: &ShardMap,
@@ -345,8 +345,7 @@ async fn sessions(
     }
 }
 
-/// A coordinator on a node that does not lead any more stops early. If it went on, its steps would
-/// change nothing.
+/// Fails if this node no longer leads, so that its coordinator stops early. Its steps would change nothing anyway.
 pub(super) fn still_leads(shared: &impl Groups) -> Result<(), StepError> {
     if shared.leads() { Ok(()) } else { Err(StepError::Deposed) }
 }

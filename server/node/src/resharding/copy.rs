@@ -14,7 +14,7 @@ use server_core::types::GroupId;
 use super::coordinator::{StepError, done, still_leads};
 use super::groups::Groups;
 
-/// Keys in one request.
+/// Maximum number of keys in one request.
 const KEYS_MAX: usize = 512;
 
 /// Makes the new group's keys in these segments equal to the source's. Returns their number.

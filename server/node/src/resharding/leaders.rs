@@ -15,7 +15,7 @@ use crate::driver::Administer;
 /// Time limit for a transfer.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Runs until it is dropped. With an interval of zero it does nothing.
+/// Balances the leaders until the future is dropped. With an interval of zero it does nothing.
 pub(super) async fn run(shared: &Shared, interval: Duration) {
     if interval.is_zero() {
         return std::future::pending().await;

@@ -16,7 +16,7 @@ const INTERVAL: Duration = Duration::from_millis(200);
 /// need one read.
 const STALE_PAUSE: Duration = Duration::from_millis(10);
 
-/// Runs until it is dropped.
+/// Follows the shard map until the future is dropped.
 pub(super) async fn run(shared: &Shared) {
     let mut last_error = String::new();
     loop {

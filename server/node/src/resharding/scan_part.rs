@@ -22,11 +22,11 @@ use crate::driver::{NodeError, NodeHandle};
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// The request for a part. It travels in the place of a `ShardQuery`, whose tags are 1 to 5. A node
-/// of an older version finds no question in it, and sends an empty reply.
+/// The request for one group's part of a scan. It is sent in place of a `ShardQuery`, whose tags are 1 to 5. A node of
+/// an older version finds no question in it, and sends an empty reply.
 #[derive(Clone, Message)]
 pub(crate) struct PartQuery {
-    /// Never empty, which tells this message from a `ShardQuery`.
+    /// The segments to scan. Never empty, which distinguishes this message from a `ShardQuery`.
     #[prost(message, repeated, tag = "101")]
     segments: Vec<Segment>,
     #[prost(message, optional, tag = "102")]

@@ -14,7 +14,7 @@ use tonic::{Request, Response, Status};
 use super::scan_part::PartQuery;
 use crate::driver::{NodeError, NodeHandle};
 
-/// Size of a message, at most. A page is much smaller, unless its last key or session is large.
+/// Maximum size of a message. A page is much smaller, unless its last key or session is large.
 pub(super) const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
 /// The service for other nodes.

@@ -29,7 +29,7 @@ use crate::metrics::{Metrics, Refused};
 
 /// Time limit for the first byte of a connection, and for its TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
-/// Accepted connections that may wait for the server.
+/// Maximum number of accepted connections that wait for the server.
 const READY_MAX: usize = 64;
 /// The pause after the operating system refused a connection, because the next one would fail too.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
@@ -38,11 +38,11 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// theirs at once.
 const OVERFLOW_SILENCE_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// A client that is silent for this long is probed by TCP keep-alive ...
+/// Idle time after which TCP keep-alive starts to probe a client.
 const TCP_KEEP_ALIVE_TIME: Duration = Duration::from_secs(30);
-/// ... at this interval ...
+/// Interval between TCP keep-alive probes.
 const TCP_KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
-/// ... this many times, before the connection is closed.
+/// Number of unanswered TCP keep-alive probes after which the connection is closed.
 const TCP_KEEP_ALIVE_RETRIES: u32 = 3;
 
 /// The protocol that is spoken at a port.
@@ -77,7 +77,7 @@ impl Protocol {
 /// The settings of a port by which it accepts connections.
 #[derive(Clone)]
 pub struct Acceptor {
-    /// Open connections of clients, at most.
+    /// Maximum number of open client connections.
     pub connections_max: usize,
     /// Time limit for an idle connection between two requests, if there is one.
     pub idle_max: Option<Duration>,

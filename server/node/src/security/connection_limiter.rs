@@ -30,9 +30,9 @@ use crate::metrics::{Metrics, Refused};
 
 /// Slots for peers, in addition to those for clients.
 const PEERS_MAX: usize = 256;
-/// Connections over the limit that may wait to show whether they are a peer or a health check.
+/// Maximum number of connections over the limit that may wait to show whether they are a peer or a health check.
 const OVERFLOW_MAX: usize = 64;
-/// The same, with those that are being closed. Further connections wait in the kernel's queue.
+/// Maximum number of overflow connections, including those being closed. Further ones wait in the kernel's queue.
 pub(crate) const OVERFLOW_SOCKETS_MAX: usize = OVERFLOW_MAX + 16;
 /// Time limit of an overflow connection.
 const OVERFLOW_TIMEOUT: Duration = Duration::from_secs(3);

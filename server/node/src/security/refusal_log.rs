@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Different refusals that are logged within [`QUIET_TIME`]. A misconfigured client repeats a few
-/// of them for ever.
+/// Maximum number of distinct refusals logged within [`QUIET_TIME`]. A misconfigured client repeats a few of them for
+/// ever.
 const LINES_MAX: usize = 64;
-/// Time during which a refusal that was logged is counted only.
+/// Time after logging a refusal during which its repetitions are only counted.
 const QUIET_TIME: Duration = Duration::from_secs(600);
-/// Characters of a reason that are logged. Unauthenticated clients can influence the text.
+/// Maximum number of characters of a reason that are logged. Unauthenticated clients can influence the text.
 const REASON_LENGTH_MAX: usize = 200;
 
 /// Logs each kind of refusal once in a while, so that a flood of requests does not flood the log.

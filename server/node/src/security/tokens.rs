@@ -19,7 +19,7 @@ use super::reload::Reload;
 const TOKEN_BYTES_MAX: usize = 256;
 /// A shorter token is refused, because it could be guessed.
 const TOKEN_BYTES_MIN: usize = 8;
-/// Tokens in a file, at most: each request's token is compared with all of them.
+/// Maximum number of tokens in a file; each request's token is compared with all of them.
 const TOKENS_MAX: usize = 256;
 /// A longer file is refused, because it cannot be a token file.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -78,7 +78,7 @@ impl Secret {
         Secret::new(token.as_bytes()).ok_or(too_long)
     }
 
-    /// Are the tokens equal? The comparison takes the same time for each answer.
+    /// Compares two tokens in constant time.
     pub fn is(&self, other: &Secret) -> bool {
         self.same(other).into()
     }

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use super::room::{Room, SpaceLimit};
 
-/// The facts that the core thread and the coordinator of one node share.
+/// The facts about disk space for adding a group, which the core thread and the coordinator of one node share.
 #[derive(Debug, Default)]
 pub struct AdditionSpace(watch::Sender<Facts>);
 
@@ -24,7 +24,7 @@ struct Facts {
     is_irreversible: bool,
 }
 
-/// A node lacks the room for another group.
+/// A node lacks the disk space for another group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
     "out of space: moving keys to a new group takes about {needed_bytes} bytes, and {} leaves room \

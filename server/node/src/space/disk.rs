@@ -18,7 +18,7 @@ use crate::metrics::Metrics;
 
 /// Interval at which the free space is measured.
 const INTERVAL: Duration = Duration::from_millis(100);
-/// The sizes of the directories, which only metrics need, are measured once in so many intervals.
+/// The sizes of the directories, which only metrics need, are measured once per this many intervals.
 const INTERVALS_PER_WALK: u32 = 50;
 /// Stands for free space that cannot be measured.
 const UNKNOWN: u64 = u64::MAX;
@@ -85,7 +85,7 @@ impl Shared {
 #[derive(Debug, Clone, Copy, Default)]
 struct FileSystem {
     size_bytes: u64,
-    /// Without the blocks that are reserved for root.
+    /// The free space, without the blocks that are reserved for root.
     free_bytes: u64,
 }
 

@@ -15,16 +15,16 @@ use super::room::{Room, SpaceLimit};
 /// The number of this node's measurements after which a write counts as measured everywhere.
 const SETTLING_MEASUREMENTS: usize = 3;
 
-/// The last known room of the nodes that have little.
+/// A leader's record of the space left for writes on the nodes that have little.
 #[derive(Debug)]
-pub(crate) struct Ledger {
+pub(crate) struct SpaceLedger {
     node: NodeId,
     /// Time after which a peer's report is void.
     report_lifetime: Duration,
     rooms: BTreeMap<NodeId, Known>,
     /// Size of all writes that were admitted.
     admitted: u64,
-    /// The same at the last measurements, oldest first.
+    /// The value of `admitted` at the last measurements, oldest first.
     admitted_before: [u64; SETTLING_MEASUREMENTS],
 }
 
@@ -66,10 +66,10 @@ pub(crate) fn adds_data(command: &LogCommand) -> bool {
     }
 }
 
-impl Ledger {
-    pub(crate) fn new(node: NodeId, report_lifetime: Duration) -> Ledger {
+impl SpaceLedger {
+    pub(crate) fn new(node: NodeId, report_lifetime: Duration) -> SpaceLedger {
         let admitted_before = [0; SETTLING_MEASUREMENTS];
-        Ledger { node, report_lifetime, rooms: BTreeMap::new(), admitted: 0, admitted_before }
+        SpaceLedger { node, report_lifetime, rooms: BTreeMap::new(), admitted: 0, admitted_before }
     }
 
     /// Records a new measurement of this node, and forgets the reports of silent peers.
@@ -81,7 +81,7 @@ impl Ledger {
         self.rooms.retain(|_, known| now.saturating_duration_since(known.heard) < lifetime);
     }
 
-    /// Records the room of a node; none: it has plenty.
+    /// Records the space left on a node; `None` means plenty.
     pub(crate) fn set(&mut self, now: Instant, node: NodeId, room: Option<Room>) {
         let settled = self.admitted_before[0];
         match room {
@@ -99,8 +99,8 @@ impl Ledger {
             .collect()
     }
 
-    /// Counts a write of this size, or refuses it by a limit of a node that `applies` to it. A write
-    /// needs some room, but not room for all of it; the reserve takes the rest.
+    /// Counts a write of this size, or refuses it by a node's limit for which `applies` holds. A write needs some space
+    /// left, but not its full size; the reserve absorbs the rest.
     pub(crate) fn admit(
         &mut self,
         bytes: u64,
@@ -138,7 +138,7 @@ mod tests {
     #[test]
     fn a_full_voter_stops_writes_until_it_has_room_or_falls_silent() {
         let now = Instant::now();
-        let mut ledger = Ledger::new(NodeId(1), LIFETIME);
+        let mut ledger = SpaceLedger::new(NodeId(1), LIFETIME);
         ledger.set(now, NodeId(2), room(0));
         assert_eq!(ledger.admit(1, |_, _| true), Err(FULL));
         assert_eq!(ledger.admit(1, |node, _| node != NodeId(2)), Ok(()));
@@ -152,7 +152,7 @@ mod tests {
     #[test]
     fn writes_between_measurements_use_up_the_room() {
         let now = Instant::now();
-        let mut ledger = Ledger::new(NodeId(1), LIFETIME);
+        let mut ledger = SpaceLedger::new(NodeId(1), LIFETIME);
         ledger.measured(now, room(100));
         let admitted = (0..100).filter(|_| ledger.admit(30, |_, _| true).is_ok()).count();
         assert_eq!(admitted, 4);

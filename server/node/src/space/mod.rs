@@ -33,10 +33,10 @@ use std::sync::Arc;
 use crate::config::{ConfigError, ServerConfig, Storage};
 pub(crate) use addition::{AdditionSpace, Shortage};
 pub(crate) use disk::Disk;
-pub(crate) use ledger::{Ledger, adds_data};
+pub(crate) use ledger::{SpaceLedger, adds_data};
 pub(crate) use report::Report;
 pub(crate) use room::{Room, SpaceLimit, disk_room, quota_room};
-pub(crate) use staging::FittingStaging;
+pub(crate) use staging::SpaceCheckedStaging;
 
 /// The smallest quota. Even an empty state has a size.
 const QUOTA_BYTES_MIN: u64 = 1 << 20;
@@ -73,7 +73,7 @@ impl SpaceLimits {
 pub struct SpaceConfig {
     pub(crate) limits: SpaceLimits,
     pub(crate) disk: Disk,
-    /// Snapshots that a group keeps while there is room.
+    /// Number of snapshots that a group retains while there is enough space.
     pub(crate) snapshots_retained: usize,
     pub addition: Arc<AdditionSpace>,
 }

@@ -9,12 +9,12 @@ use raft::eraftpb::{Message, MessageType};
 
 use super::room::{Room, SpaceLimit};
 
-/// The number of the field; raft-rs uses those up to 16.
+/// The protobuf field number of the report in a Raft message; raft-rs uses those up to 16.
 const FIELD: u32 = 1_000;
-/// Room that no leader can use up between two heartbeats.
+/// Free space above which no report is needed, because no leader can use it up between two heartbeats.
 const PLENTY_BYTES: u64 = 4 << 30;
 
-/// The content of the field.
+/// A follower's report of its space left for writes, sent as an extra field of Raft messages.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub(crate) struct Report {
     #[prost(uint64, tag = "1")]
@@ -31,7 +31,7 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    /// The report of this room, if one is needed.
+    /// The report for this much space; `None` if none is needed.
     pub(crate) fn new(room: Room, awaits_entry: bool) -> Option<Report> {
         (room.bytes < PLENTY_BYTES || awaits_entry).then_some(Report {
             room_bytes: room.bytes,
@@ -42,8 +42,8 @@ impl Report {
         })
     }
 
-    /// Does a message of this type have a report, if its sender has one? Votes do, so that a new
-    /// leader knows them before its first write.
+    /// Whether a message of this type carries its sender's report. Votes do, so that a new leader has the reports
+    /// before its first write.
     pub(crate) fn travels_on(message: &Message) -> bool {
         matches!(
             message.get_msg_type(),

@@ -32,7 +32,7 @@ impl SpaceLimit {
     }
 }
 
-/// The room that a limit leaves.
+/// The space that a limit leaves for writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Room {
     /// Size of the writes that still fit.
@@ -40,11 +40,11 @@ pub(crate) struct Room {
     pub limit: SpaceLimit,
     /// The quota, or the free space that must be left.
     pub(crate) limit_bytes: u64,
-    /// Has another program taken the reserve? Then refused writes do not save the node.
+    /// Whether another program has used up the reserve, so that refusing writes does not save the node.
     pub(crate) is_exhausted: bool,
 }
 
-/// The room on the disk; none if it is not checked, or its free space is unknown.
+/// The space left for writes on the disk; `None` if it is not checked, or its free space is unknown.
 pub(crate) fn disk_room(limits: SpaceLimits, free: Option<u64>, states: StateSize) -> Option<Room> {
     let free = free.filter(|_| limits.disk_reserve_bytes > 0)?;
     // Snapshots keep the input files of a compaction, so all of its output needs new space. On a
@@ -58,7 +58,7 @@ pub(crate) fn disk_room(limits: SpaceLimits, free: Option<u64>, states: StateSiz
     Some(Room { bytes, limit: SpaceLimit::Disk, limit_bytes: reserve, is_exhausted })
 }
 
-/// The room within the quota, if there is one.
+/// The space left for writes within the quota, if there is one.
 pub(crate) fn quota_room(limits: SpaceLimits, states: StateSize) -> Option<Room> {
     let quota = limits.quota_bytes;
     let bytes = quota.saturating_sub(states.bytes());

@@ -9,12 +9,12 @@ use super::SpaceConfig;
 /// A staging area that takes a snapshot only if half of the disk's reserve stays free. The leader
 /// offers it again later.
 #[derive(Debug)]
-pub(crate) struct FittingStaging {
+pub(crate) struct SpaceCheckedStaging {
     pub(crate) staging: Arc<dyn SnapshotStaging>,
     pub space: SpaceConfig,
 }
 
-impl SnapshotStaging for FittingStaging {
+impl SnapshotStaging for SpaceCheckedStaging {
     fn begin(&self, meta: SnapshotMeta) -> Result<Box<dyn SnapshotSink>, SnapshotError> {
         let sizes: Vec<u64> = meta.files.iter().map(|file| file.bytes).collect();
         let sink = self.staging.begin(meta)?;
@@ -61,7 +61,7 @@ mod tests {
                 configuration: Default::default(),
                 files: vec![SnapshotFile { name: "file".to_owned(), bytes: 10, crc32c: 0 }],
             };
-            FittingStaging { staging: group.staging(), space }.begin(meta).map(drop)
+            SpaceCheckedStaging { staging: group.staging(), space }.begin(meta).map(drop)
         };
         assert!(begin(u64::MAX).unwrap_err().to_string().contains("it needs 10 bytes"));
         begin(1).unwrap();

@@ -1,4 +1,4 @@
-//! Doors for the fuzzer.
+//! Entry points for the fuzzer.
 
 use prost::Message as _;
 use proto::raft::SnapshotOffer;

@@ -17,7 +17,7 @@ use crate::config::Mode;
 use crate::metrics::{Metrics, Refused};
 use crate::security::{ConnectionHandle, RefusalLog};
 
-/// Unknown nodes are refused once so many peers were admitted since the start.
+/// Limit on the peers admitted since the start; once it is reached, unknown nodes are refused.
 const ADMITTED_MAX: usize = 1_024;
 
 /// The values that this node sends in its handshakes. Cheap to clone.

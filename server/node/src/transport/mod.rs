@@ -66,7 +66,7 @@ pub use transfer_counts::TransferCounts;
 /// Version of the peers' protocol.
 pub const PEER_FORMAT: u32 = 2;
 
-/// The longest frame: one message with the longest run of entries that the replica sends, and room.
+/// Maximum size of a frame: one message with the largest batch of entries that a replica sends, plus a margin.
 const FRAME_BYTES_MAX: usize = 64 << 20;
 
 /// HTTP/2 flow-control window of a stream: bytes that may be in flight unacknowledged.

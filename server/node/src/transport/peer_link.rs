@@ -24,13 +24,13 @@ use super::{FRAME_BYTES_MAX, STREAM_WINDOW_BYTES};
 use crate::driver::message_bytes;
 use crate::metrics::PeerMetrics;
 
-/// Messages that may wait for the stream.
+/// Maximum number of messages queued for the stream.
 const QUEUE_MESSAGES_MAX: usize = 8_192;
-/// Bytes of the entries in them.
+/// Maximum size of the entries in the queued messages.
 const QUEUE_BYTES_MAX: usize = 64 << 20;
-/// Frames that may wait for the network.
+/// Maximum number of frames queued for the network.
 const FRAMES_MAX: usize = 4;
-/// Messages of one frame.
+/// Maximum number of messages in one frame.
 const BATCH_MESSAGES_MAX: usize = 256;
 /// The size at which a frame is closed.
 const BATCH_BYTES_MAX: usize = 1 << 20;

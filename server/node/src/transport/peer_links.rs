@@ -20,12 +20,12 @@ use super::snapshot_sender::{PeerEndpoints, SnapshotSender};
 use super::stored_addresses::StoredAddresses;
 use super::transfer::{Transfer, TransferOptions};
 use super::transfer_counts::TransferCounts;
-use crate::driver::{OutgoingSnapshot, PeerSender, SentSnapshot};
+use crate::driver::{OutgoingSnapshot, PeerSender, SnapshotCallback};
 use crate::metrics::Metrics;
 
-/// Addresses that are kept for one peer. A new one replaces the oldest.
+/// Maximum number of addresses kept for one peer. A new one replaces the oldest.
 const ADDRESSES_MAX: usize = 4;
-/// Addresses from handshakes that may wait for the core thread.
+/// Maximum number of addresses from handshakes that are queued for the core thread.
 const SUGGESTIONS_MAX: usize = 256;
 
 /// The peers, and the credentials for them.
@@ -273,7 +273,7 @@ impl PeerSender for PeerLinks {
         }
     }
 
-    fn send_snapshot(&mut self, snapshot: OutgoingSnapshot, done: SentSnapshot) {
+    fn send_snapshot(&mut self, snapshot: OutgoingSnapshot, done: SnapshotCallback) {
         let OutgoingSnapshot { group, to, message, source } = snapshot;
         let metrics = Arc::clone(&self.config.metrics);
         self.snapshots.send(Transfer { to, group, message, source }, move |end| {

@@ -11,7 +11,7 @@ use server_core::types::{GroupId, LogIndex, NodeId, Term};
 
 use super::message::read_message;
 
-/// Bytes of a chunk, at most.
+/// Maximum size of a chunk, in bytes.
 pub(super) const CHUNK_BYTES_MAX: usize = 1 << 20;
 
 /// The first message of a transfer, which describes the snapshot.

@@ -20,11 +20,11 @@ use super::transfer_counts::TransferCounts;
 use crate::driver::NodeHandle;
 use crate::security::ConnectionHandle;
 
-/// Snapshots that are received at once, each of another group.
+/// Maximum number of snapshots that are received at once, each for a different group.
 const INCOMING_MAX: usize = 4;
 /// Time limit for the next frame of a sender, except in tests.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(15);
-/// Answers to a sender: the position to resume at, and the result.
+/// Number of answers to a sender: the position to resume at, and the result.
 const ANSWERS_MAX: usize = 2;
 
 /// The answers to a sender.

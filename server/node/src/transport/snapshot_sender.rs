@@ -22,7 +22,7 @@ use super::snapshot_offer::{CHUNK_BYTES_MAX, from_wire, offer};
 use super::transfer::{Transfer, TransferError, TransferOptions};
 use super::transfer_counts::TransferCounts;
 
-/// Frames that may wait for the network: the handshake and the offer, later chunks.
+/// Maximum number of frames queued for the network: first the handshake and the offer, later chunks.
 const FRAMES_MAX: usize = 2;
 
 /// Endpoints and credentials for connections to peers.

@@ -14,9 +14,9 @@ use std::net::SocketAddr;
 use server_core::types::NodeId;
 use tokio::sync::watch;
 
-/// A further old address replaces the oldest.
+/// Maximum number of old addresses. A further one replaces the oldest.
 const OLD_MAX: usize = 1_024;
-/// Most bytes of old addresses in the header of a handshake.
+/// Maximum size of the old addresses in the header of a handshake, in bytes.
 const PASSED_ON_BYTES: usize = 4_096;
 
 /// The latest of these addresses that fit into a handshake.
@@ -32,7 +32,7 @@ pub(super) fn to_pass_on(old: &[String]) -> Vec<String> {
 #[derive(Debug)]
 pub(super) struct StoredAddresses {
     node: NodeId,
-    /// `--peers`.
+    /// The addresses given in `--peers`.
     given: BTreeMap<NodeId, String>,
     pub(super) old: watch::Sender<Vec<String>>,
     /// The address of each caller in its own `--peers`; empty for an earlier release.

@@ -12,17 +12,17 @@ use tonic::{Code, Status};
 /// Options for sending snapshots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TransferOptions {
-    /// Bytes of a chunk, at most 1 MiB.
+    /// Size of a chunk in bytes, at most 1 MiB.
     pub chunk_bytes: usize,
-    /// Transfers that run at once, to all peers.
+    /// Maximum number of concurrent transfers, to all peers together.
     pub transfers_max: usize,
     /// Time that a transfer may wait for others to end.
     pub turn_timeout: Duration,
-    /// Attempts for one transfer. Each resumes where the last one ended.
+    /// Maximum number of attempts of one transfer. Each resumes where the last one ended.
     pub attempts_max: u32,
-    /// The pause after the first failed attempt. It doubles with each failure ...
+    /// The backoff after the first failed attempt. It doubles with each failure, up to `backoff_max`.
     pub backoff_min: Duration,
-    /// ... up to this limit.
+    /// The longest backoff between two attempts.
     pub backoff_max: Duration,
     /// Time limit for connecting, for an answer, and for sending a chunk.
     pub step_timeout: Duration,

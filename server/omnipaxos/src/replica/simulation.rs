@@ -25,7 +25,7 @@ struct Cluster {
     written: u64,
     clients: Vec<(u64, oneshot::Receiver<Answer>)>,
     acknowledged: Vec<u64>,
-    /// The write that each revision is, as some node applied it.
+    /// The write at each revision, as some node applied it.
     decided: BTreeMap<u64, Vec<u8>>,
 }
 
@@ -70,7 +70,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Two nodes connect. What was on its way between them is lost.
+    /// Reconnects two nodes. The messages in flight between them are lost.
     fn connect(&mut self, node: u64, other: u64) {
         for (from, to) in [(node, other), (other, node)] {
             if let Some(link) = self.links.get_mut(&(from, to)) {
@@ -102,7 +102,7 @@ impl Cluster {
         self.input(node, Input::Request(Operation::Put { key, value: Vec::new() }, answer));
     }
 
-    /// Every node has applied the same writes in the same order, up to where it is.
+    /// Asserts that all nodes have applied the same writes in the same order, as far as each has got.
     fn check(&mut self) {
         self.clients.retain_mut(|(write, client)| match client.try_recv() {
             Ok(_) => {
@@ -154,7 +154,7 @@ impl Cluster {
         }
     }
 
-    /// Passes time and delivers messages, in an order that is drawn, and loses none.
+    /// Advances time and delivers messages in a random order, without losing any.
     fn run(&mut self) {
         for _ in 0..self.random.random_range(1..200) {
             let (from, to) = (self.draw(), self.draw());
@@ -173,7 +173,7 @@ impl Cluster {
         members.max_by_key(|it| (it.members.hello().configuration, it.table.applied())).unwrap()
     }
 
-    /// Changes the members as an operator does, who asks again until it is done.
+    /// Changes the members as an operator would, retrying until it is done.
     fn change(&mut self, change: Change) {
         for _ in 0..PATIENCE {
             let members = self.latest().status().members;
@@ -197,7 +197,7 @@ impl Cluster {
         panic!("{change:?} had no effect: {:?}", self.states());
     }
 
-    /// Without faults, every node answers, and no acknowledged write is missing.
+    /// Checks that without faults every node answers, and that no acknowledged write is missing.
     fn recover(&mut self) -> StorageResult<()> {
         // The processes forget the changes that were not proposed yet.
         NODES.into_iter().try_for_each(|node| self.start(node))?;

@@ -32,7 +32,7 @@ use server::layers::{Layers, ReplicaLayer, StateMachineLayer};
 use server::log_store::LogStore;
 use server::types::GroupId;
 
-use crate::benchmark::{Benchmarked, WATCH_SKIPS_SNAPSHOT};
+use crate::benchmark::{BenchmarkBug, WATCH_SKIPS_SNAPSHOT};
 
 use log::PublishedLog;
 use replica::PublishedReplica;
@@ -57,7 +57,7 @@ pub(crate) struct Published {
 
 impl Published {
     /// The layers of a node without a process of its own, which writes no lines.
-    pub(crate) fn embedded(bug: Benchmarked, tick: Duration) -> Published {
+    pub(crate) fn embedded(bug: BenchmarkBug, tick: Duration) -> Published {
         Published::new(Arc::new(Switch::silent(bug)), tick, None)
     }
 

@@ -15,7 +15,7 @@ use super::replica::ReplicaBug;
 use crate::benchmark::OLD_LEADER_REVOKES;
 use crate::replica::leads;
 
-/// A leader that runs has proposed to revoke a lease so many ticks after it expired.
+/// Ticks after a lease's expiry by which a running leader has proposed to revoke it.
 const GRACE_TICKS: u32 = 5;
 
 /// Times leases by the monotonic clock, which goes on while the node stalls.

@@ -10,7 +10,7 @@ use super::replica::ReplicaBug;
 use crate::benchmark::OVERWRITTEN_ACKED;
 use crate::replica::{done, has_simple_answer};
 
-/// A replica that knows its proposals by their index, and not by their term too.
+/// A replica that identifies its proposals by index alone, ignoring the term.
 #[derive(Debug, Default)]
 pub(super) struct OverwrittenWrites {
     /// The puts and deletes without an answer.

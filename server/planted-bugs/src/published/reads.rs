@@ -13,10 +13,10 @@ use crate::replica::leads;
 /// committed more.
 #[derive(Debug, Default)]
 pub(super) struct ReadsBeforeCommit {
-    /// The last term in which leadership was handed to this replica. That needs no fault, and a
-    /// successor is spared.
+    /// The last term in which leadership was transferred to this replica. A transfer needs no fault, so the bug does
+    /// not act then.
     succeeds_in: Option<Term>,
-    /// Bounded by the node's limit of concurrent requests.
+    /// The reads that wait. Bounded by the node's limit of concurrent requests.
     waiting: Vec<EarlyRead>,
 }
 

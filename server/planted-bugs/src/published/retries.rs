@@ -8,7 +8,7 @@ use server::types::Term;
 use super::Switch;
 use crate::benchmark::RETRY_AFTER_ELECTION;
 
-/// Sessions whose last write is remembered.
+/// Maximum number of sessions whose last write is remembered.
 const SESSIONS_MAX: usize = 1 << 16;
 
 /// Tells a retry from a new write only within one term.

@@ -11,7 +11,7 @@ use server::types::{LogIndex, Term};
 use super::Switch;
 use crate::benchmark::POSITION_APART;
 
-/// Has the position in two lines, so that damage shows.
+/// The file with the applied position, which it holds twice so that damage can be detected.
 const FILE: &str = "APPLIED";
 
 /// Saves the applied position with each snapshot, and resumes from it at a start.
@@ -68,7 +68,7 @@ pub(super) fn replace_durably(directory: &Path, name: &str, content: &[u8]) -> i
     File::open(directory)?.sync_all()
 }
 
-/// None if the file is missing or damaged.
+/// Reads the saved position; `None` if the file is missing or damaged.
 fn load(directory: &Path) -> Option<LogPosition> {
     let text = fs::read_to_string(directory.join(FILE)).ok()?;
     let (line, _) = text.split_once('\n').filter(|(line, copy)| *line == copy.trim_end())?;
@@ -81,7 +81,7 @@ mod tests {
     use server::state_machine::MemoryStateStore;
 
     use super::*;
-    use crate::benchmark::{Benchmarked, MAP_REWRITTEN};
+    use crate::benchmark::{BenchmarkBug, MAP_REWRITTEN};
 
     fn state_at(index: u64) -> MemoryStateStore {
         let mut state = MemoryStateStore::default();
@@ -92,7 +92,7 @@ mod tests {
 
     /// The position from which a node resumes if it began a snapshot at entry 9, and its disk has
     /// the state at `durable`.
-    fn resumes_from(on: Benchmarked, durable: u64) -> u64 {
+    fn resumes_from(on: BenchmarkBug, durable: u64) -> u64 {
         let directory = tempfile::tempdir().unwrap();
         let position = SavedPosition { directory: directory.path().to_owned() };
         let work = position.saved_before(&state_at(9), Box::new(|| Ok(Vec::new())));

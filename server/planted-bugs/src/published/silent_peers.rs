@@ -13,7 +13,7 @@ use crate::replica::leads;
 
 const PATIENCE: Duration = Duration::from_secs(15);
 
-/// A leader that neither hears nor tells a follower anything once it was silent for too long.
+/// A leader that stops exchanging messages with a follower once it was silent for too long.
 #[derive(Debug)]
 pub(super) struct SilentPeers {
     tick: Duration,

@@ -8,18 +8,18 @@ use server::cli::{self, ServeArgs};
 
 use super::saved_position::replace_durably;
 use super::{Published, Switch};
-use crate::benchmark::{Benchmarked, LEFTOVER_SNAPSHOT, MAP_REWRITTEN};
+use crate::benchmark::{BenchmarkBug, LEFTOVER_SNAPSHOT, MAP_REWRITTEN};
 use crate::process::data;
 
 const MAP: &str = "shards";
-/// Is rewritten in the place of the map, so that a crash does no harm unless the bug is on. It has
-/// the map twice, so that damage shows.
+/// A copy of the shard map that is rewritten instead of the map, so that a crash does no harm unless the bug is on. It
+/// holds the map twice, so that damage can be detected.
 const MAP_COPY: &str = "shards.copy";
 /// The folder of a snapshot in progress, below that of its group.
 const UNFINISHED_SNAPSHOT: &str = "snapshots/taken.new";
 
 /// Runs a node like [`cli::run`], with this bug on or with all off.
-pub(crate) fn run(args: ServeArgs, on: Option<Benchmarked>) -> i32 {
+pub(crate) fn run(args: ServeArgs, on: Option<BenchmarkBug>) -> i32 {
     // The store reports options that are wrong.
     let Ok(config) = args.clone().into_config() else { return cli::run(args) };
     let switch = Arc::new(Switch::announcing(on));
@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     /// The map after a start whose copy was cut to this length, and the start after it.
-    fn map_after_crash(on: Option<Benchmarked>, length: usize) -> Vec<u8> {
+    fn map_after_crash(on: Option<BenchmarkBug>, length: usize) -> Vec<u8> {
         let folder = tempfile::tempdir().unwrap();
         let data = folder.path();
         fs::write(data.join(MAP), b"map").unwrap();

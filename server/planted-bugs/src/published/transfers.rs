@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use raft::eraftpb::Message;
-use server::driver::{OutgoingSnapshot, PeerSender, SentSnapshot};
+use server::driver::{OutgoingSnapshot, PeerSender, SnapshotCallback};
 use server::snapshot::{
     FilePosition, ReceivedSnapshot, SnapshotError, SnapshotMeta, SnapshotSink, SnapshotStaging,
 };
@@ -30,7 +30,7 @@ impl PeerSender for ReportsFailures {
         self.peers.members(addresses);
     }
 
-    fn send_snapshot(&mut self, snapshot: OutgoingSnapshot, done: SentSnapshot) {
+    fn send_snapshot(&mut self, snapshot: OutgoingSnapshot, done: SnapshotCallback) {
         let switch = Arc::clone(&self.switch);
         let report = move |is_sent: bool| {
             if !is_sent || !switch.acts(SNAPSHOT_UNREPORTED) {
@@ -131,7 +131,7 @@ mod tests {
 
         fn members(&mut self, _addresses: &BTreeMap<u64, String>) {}
 
-        fn send_snapshot(&mut self, _snapshot: OutgoingSnapshot, done: SentSnapshot) {
+        fn send_snapshot(&mut self, _snapshot: OutgoingSnapshot, done: SnapshotCallback) {
             done(self.0);
         }
     }
@@ -144,7 +144,7 @@ mod tests {
             message: Message::default(),
             source: snapshot_at(5),
         };
-        let done: SentSnapshot = Box::new(move |result| sender.send(result).unwrap());
+        let done: SnapshotCallback = Box::new(move |result| sender.send(result).unwrap());
         layers.peer_sender(Box::new(Ends(is_sent))).send_snapshot(snapshot, done);
         reports.try_recv().ok()
     }

@@ -32,8 +32,7 @@ impl RareReplica {
         }
     }
 
-    /// Takes the hint in a rejection for the end of the entries that the peer has in common with the
-    /// leader.
+    /// Mistakes the hint in a rejection for the end of the entries that the peer has in common with the leader.
     pub(super) fn match_by_hint(&self, raft: &Raft<impl Storage>, response: &mut Message) {
         let is_conflict = response.reject
             && response.request_snapshot == INVALID_INDEX

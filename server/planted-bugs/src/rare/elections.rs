@@ -24,7 +24,7 @@ impl RareReplica {
         }
     }
 
-    /// Takes the log of a candidate for up to date, although it is not.
+    /// Treats a candidate's log as up to date, although it is not.
     pub(super) fn overrate_log(&self, raft: &Raft<impl Storage>, request: &mut Message) {
         let log = &raft.raft_log;
         let has_leader =

@@ -76,11 +76,11 @@ impl ReplicaLayer for UncheckedErrors {
     }
 }
 
-/// Added to the lateness for a turn that came too late, ...
+/// Amount added to the lateness score for each late turn.
 const LATE_TURN: u32 = 4;
-/// ... and the lateness from which a leader is overloaded.
+/// The lateness score from which a leader counts as overloaded.
 const OVERLOAD: u32 = 20;
-/// The driver delivers so many ticks at once if its clock is late.
+/// Number of ticks that the driver delivers at once if its clock is late.
 const LATE_TICKS: u32 = 3;
 
 /// A leader that acknowledges writes and drops them while it is busy with something else.

@@ -53,7 +53,7 @@ pub(crate) fn layer(shared: &Arc<Shared>) -> Box<dyn ReplicaLayer> {
     }
 }
 
-/// Notices whether there was room for the last snapshot.
+/// Records whether there was disk space for the last snapshot.
 #[derive(Debug)]
 struct SnapshotRoom(Arc<Shared>);
 

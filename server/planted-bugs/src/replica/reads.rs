@@ -16,7 +16,7 @@ use super::leads;
 use crate::Bug;
 use crate::planted::Shared;
 
-/// A replica that answers reads alone, always or at times.
+/// A replica that answers reads without confirming leadership with a quorum, always or at times.
 #[derive(Debug)]
 pub(super) struct ReadsAlone {
     shared: Arc<Shared>,

@@ -1,4 +1,4 @@
-//! Election safety: at most one leader can be elected in a given term (Raft §5.2, metric 3).
+//! Election safety: at most one leader can be elected in a given term (Raft §5.2, Figure 3).
 
 use std::collections::BTreeMap;
 

@@ -16,7 +16,7 @@ use crate::trace::StableHasher;
 #[derive(Debug, Default)]
 pub(super) struct EqualStates {
     states: BTreeMap<LogIndex, u64>,
-    /// The latest of them in full, each with its node.
+    /// Full copies of the most recent states, each with its node.
     kept: BTreeMap<LogIndex, (NodeId, MemoryStateStore)>,
 }
 

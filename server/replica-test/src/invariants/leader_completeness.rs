@@ -1,5 +1,5 @@
-//! Leader completeness: if an entry is committed in a given term, then it is present in the logs of
-//! the leaders of all higher-numbered terms (Raft §5.4.3, metric 3).
+//! Leader completeness: if an entry is committed in a given term, then it is present in the logs of the leaders of all
+//! higher-numbered terms (Raft §5.4.3, Figure 3).
 
 use std::collections::BTreeMap;
 

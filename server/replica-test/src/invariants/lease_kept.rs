@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use super::violation::{InvariantViolation, ensure};
 
-/// Promises to lease holders, and the actual ends of leases (virtual microseconds).
+/// The lease expiry times guaranteed to holders, and the actual ends of leases (virtual microseconds).
 #[derive(Debug, Default)]
 pub(crate) struct LeaseKept {
     /// Time until which the holder of each lease relies on it.

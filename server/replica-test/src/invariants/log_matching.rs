@@ -1,5 +1,5 @@
-//! Log matching: if two logs contain an entry with the same index and term, then they are identical
-//! in all entries up through that index (Raft §5.3, metric 3).
+//! Log matching: if two logs contain an entry with the same index and term, then they are identical in all entries up
+//! through that index (Raft §5.3, Figure 3).
 
 use std::collections::BTreeMap;
 

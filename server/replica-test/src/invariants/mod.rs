@@ -6,11 +6,11 @@
 //!
 //! | invariant | paper |
 //! |---|---|
-//! | election safety | Raft §5.2, metric 3 |
+//! | election safety | Raft §5.2, Figure 3 |
 //! | one vote a term | Raft §5.2, thesis §3.4 |
-//! | log matching | Raft §5.3, metric 3 |
-//! | leader completeness | Raft §5.4.3, metric 3 |
-//! | state machine safety | Raft §5.4.3, metric 3 |
+//! | log matching | Raft §5.3, Figure 3 |
+//! | leader completeness | Raft §5.4.3, Figure 3 |
+//! | state machine safety | Raft §5.4.3, Figure 3 |
 //! | durable at acknowledgement | Raft §5.3, thesis §3.8 |
 //! | equal states | Raft §7 |
 //! | lease kept | Gray & Cheriton 1989 |

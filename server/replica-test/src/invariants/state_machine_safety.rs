@@ -1,5 +1,5 @@
-//! State machine safety: if a server has applied an entry at a given index, no other server ever
-//! applies a different one there (Raft §5.4.3, metric 3).
+//! State machine safety: if a server has applied an entry at a given index, no other server ever applies a different
+//! one there (Raft §5.4.3, Figure 3).
 
 use server::command::LogCommand;
 use server::replica::CommittedEntry;

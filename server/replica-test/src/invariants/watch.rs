@@ -30,7 +30,7 @@ pub(crate) struct NodeView<'a> {
     pub(crate) newly_elected: bool,
 }
 
-/// All invariants, with their memory.
+/// The checkers of all invariants, with the state that they keep.
 #[derive(Debug)]
 pub(crate) struct Watch {
     election_safety: ElectionSafety,

@@ -13,11 +13,11 @@ use super::prefix::Start;
 /// Limits of an exploration, which also ends with the first finding.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// Number of actions from a starting state.
+    /// Maximum number of actions from a starting state.
     pub depth: usize,
-    /// Number of generated states, including duplicates.
+    /// Maximum number of generated states, including duplicates.
     pub states: usize,
-    /// Real time.
+    /// Maximum real time.
     pub time: Duration,
     /// Number of threads. They do not limit the exploration, but speed it up.
     pub threads: usize,

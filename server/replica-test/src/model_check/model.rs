@@ -37,18 +37,18 @@ pub enum ClientOp {
 /// Limits for the actions of the environment on a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bounds {
-    /// Ticks of leaders, lapsed leases and campaigns.
+    /// Maximum number of leader ticks, lapsed leases and campaigns.
     pub timeouts: u8,
-    /// Crashes.
+    /// Maximum number of crashes.
     pub crashes: u8,
-    /// Messages delivered twice.
+    /// Maximum number of messages delivered twice.
     pub duplicates: u8,
 }
 
 /// Options of a model.
 #[derive(Debug, Clone)]
 pub struct ModelOptions {
-    /// Replicas.
+    /// Number of replicas.
     pub nodes: u64,
     /// The operations of each client, in order.
     pub clients: Vec<Vec<ClientOp>>,

@@ -9,7 +9,7 @@ use super::live_node::{LiveNode, NodeConfig};
 use super::node_state::{Image, InputList, NodeInput, NodeState, NodeView, Outputs};
 
 const SHARDS: usize = 64;
-/// Most transitions in a shard; a full shard is emptied.
+/// Maximum number of transitions in a shard of the cache; a full shard is emptied.
 const SHARD_MAX: usize = 1 << 16;
 
 /// The next state of a node, with its outputs.
@@ -22,7 +22,7 @@ pub(super) struct Transition {
     pub(super) contradicted: bool,
 }
 
-/// Treatment of a cached transition.
+/// Whether a cached transition is trusted or verified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Memory {
     /// Reuse it.

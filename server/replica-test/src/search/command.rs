@@ -99,7 +99,7 @@ fn repeat(path: &Path, bug: Option<Bug>, has_trace: bool) -> anyhow::Result<Tall
     Ok(tally)
 }
 
-/// Returns the time to the first violation.
+/// Searches with coverage guidance. Returns the time to the first violation.
 fn search_with_guidance(
     args: &ExploreArgs,
     seed: u64,
@@ -121,7 +121,7 @@ fn search_with_guidance(
     Ok(Some(time))
 }
 
-/// Returns the time to the first violation.
+/// Searches with random seeds. Returns the time to the first violation.
 fn search_at_random(
     args: &ExploreArgs,
     seed: u64,
@@ -144,9 +144,9 @@ fn search_at_random(
     Some(time)
 }
 
-/// Makes attempts, numbered from 0, until one finds something or the budget is used up. Prints the
-/// effort. It is measured in processor time, which depends less on other work than elapsed time.
-/// The search is one piece of the tally, and is unknown if it decided none of its runs.
+/// Makes attempts, numbered from 0, until one finds something or the budget is used up. Prints the CPU time spent,
+/// which depends less on other work than elapsed time does. The search counts once in the tally, as unknown if it
+/// decided none of its runs.
 fn first<T>(
     seed: u64,
     budget: Duration,

@@ -13,7 +13,7 @@ use super::super::plan::{Action, FORMAT, Fate, MessageRule, Plan, Rule, Target};
 use super::super::setup::{MEMBERS_CHANGE, NODES, PARAMETERS, SNAPSHOT_ENTRIES, TAIL};
 use super::super::signal::{Condition, ReplicaEvent, Signal};
 
-/// Most rules of a drawn plan, and most of those for messages.
+/// Maximum numbers of rules and of message rules in a random plan.
 pub(super) const RULES_MAX: usize = 14;
 const MESSAGE_RULES_MAX: usize = 5;
 /// Latest time of a branch, and the time for which faults go on after it.
@@ -114,7 +114,7 @@ pub(super) fn branch(parent: &Plan, (feature, time): (Feature, u64), rng: &mut C
     plan
 }
 
-/// A plan with a new seed and up to three changes, some of which are taken from another plan.
+/// Mutates a plan: a new seed and up to three changes, some of which are taken from `mate`.
 pub(super) fn variation(parent: &Plan, mate: &Plan, rng: &mut ChaCha8Rng) -> Plan {
     let mut varied =
         Plan { seed: rng.random(), faults_ms: parent.faults_ms.max(3_000), ..parent.clone() };

@@ -33,10 +33,10 @@ pub use found::Found;
 /// Share of the plans that are drawn anew, and share of the others that are branches.
 const NEW_PLANS: f64 = 0.25;
 const BRANCHES: f64 = 0.3;
-/// Number of plans in the corpus from which they are varied, and most plans.
+/// Minimum size of the corpus before plans are mutated, and its maximum size.
 const CORPUS_MIN: usize = 8;
 const CORPUS_MAX: usize = 48;
-/// Most features that are remembered of a run.
+/// Maximum number of features remembered per run.
 const RAREST_MAX: usize = 1_000;
 
 /// The result of a run.
@@ -70,13 +70,13 @@ struct Parent {
     plan: Plan,
     /// Its rarest features, each with the time at which it was first seen.
     rarest: Vec<(Feature, u64)>,
-    /// Number of events in its run, which stands for its time.
+    /// Number of events in its run, as a measure of its run time.
     cost: u64,
     children: u32,
 }
 
 impl Parent {
-    /// Its share of the variations. It shrinks when other runs have its features too.
+    /// The weight with which this plan is chosen for mutation. It shrinks when other runs have its features too.
     fn weight(&self, runs_with: &[u32]) -> f64 {
         let rarity: f64 =
             self.rarest.iter().map(|(it, _)| 1.0 / f64::from(runs_with[it.number()])).sum();
@@ -149,7 +149,7 @@ impl Search {
     }
 }
 
-/// A place in the list, with a probability in proportion to its weight; 0 for an empty list.
+/// A random index, with a probability in proportion to its weight; 0 for an empty list.
 fn weighted(weights: Vec<f64>, rng: &mut ChaCha8Rng) -> usize {
     let mut left = rng.random::<f64>() * weights.iter().sum::<f64>();
     let is_reached = |weight: f64| {

@@ -19,7 +19,7 @@ use super::{Answer, CtlError};
 use crate::backup::{BackupError, BackupWriter, GroupStart, Header, Kind, Record, Summary};
 use crate::shard::ShardMap;
 
-/// Starts of a backup, at most.
+/// Maximum number of attempts of a backup.
 const ATTEMPTS_MAX: usize = 3;
 /// Interval at which the addition of a group is checked for its end.
 const POLL: Duration = Duration::from_millis(100);

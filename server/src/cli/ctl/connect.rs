@@ -47,7 +47,7 @@ impl ConnectArgs {
         self.with_options(ClientOptions { timeout, ..ClientOptions::new() })
     }
 
-    /// A client for changes of the cluster, which goes to the leader itself, and waits.
+    /// A client for admin commands, which connects to the leader itself, and has a long timeout.
     pub(super) fn operator(&self) -> Result<Client, CtlError> {
         let timeout = self.operator_timeout();
         self.with_options(ClientOptions {
@@ -63,7 +63,7 @@ impl ConnectArgs {
         self.timeout.unwrap_or(Duration::from_secs(30))
     }
 
-    /// A client of each node, for those who want to hear them all.
+    /// One client per node, for commands that query all nodes.
     pub(super) fn clients(&self) -> Result<Vec<(String, Client)>, CtlError> {
         let timeout = self.timeout.unwrap_or(Duration::from_secs(2));
         let options =

@@ -114,7 +114,7 @@ enum CtlError {
     /// The store refused, or could not be reached.
     #[error(transparent)]
     Client(#[from] ClientError),
-    /// The same in one of several groups.
+    /// The store refused, or could not be reached, for one of several groups.
     #[error(
         "in group {group}: {source}\nhint: say it again once this is solved; what is done stays"
     )]
@@ -124,7 +124,7 @@ enum CtlError {
         /// The error.
         source: ClientError,
     },
-    /// Two endpoints of `status`, each with its cluster.
+    /// Two endpoints of `status` belong to different clusters.
     #[error(
         "the endpoints belong to different clusters: {one}, and {other}\n\
          hint: check --endpoints, and whether a node was started with an empty data directory"
@@ -141,7 +141,7 @@ enum CtlError {
     /// A backup was not completed.
     #[error(transparent)]
     Backup(#[from] backup::Incomplete),
-    /// The answer cannot be written; it was given all the same.
+    /// The command was answered, but the answer cannot be written.
     #[error("write the answer: {0}")]
     Output(#[from] io::Error),
 }

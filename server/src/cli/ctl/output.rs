@@ -30,7 +30,7 @@ impl Output<'_> {
         self.out.flush()
     }
 
-    /// Writes a failure, for programs only; people read it elsewhere.
+    /// Writes a failure as JSON only; in text mode it is reported elsewhere.
     pub(super) fn failure(&mut self, error: &ClientError) -> io::Result<()> {
         if !self.json {
             return Ok(());
@@ -48,7 +48,7 @@ impl Output<'_> {
     }
 }
 
-/// Bytes for programs: a string if they are text.
+/// Bytes as JSON: a string if they are text.
 pub(super) fn bytes_json(bytes: &[u8]) -> Value {
     match std::str::from_utf8(bytes) {
         Ok(text) => Value::from(text),
@@ -56,7 +56,7 @@ pub(super) fn bytes_json(bytes: &[u8]) -> Value {
     }
 }
 
-/// Bytes for people: as they are if they are text without control characters, else marked.
+/// Bytes for display: as they are if they are text without control characters, else marked.
 pub(super) fn bytes_text(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) if !text.chars().any(char::is_control) => text.to_owned(),
@@ -95,7 +95,7 @@ pub(super) fn changes_json(changes: &Changes) -> Value {
     json!({"header": header_json(changes.header), "changes": list.collect::<Vec<_>>()})
 }
 
-/// Columns, as wide as what is in them. The first row is their names.
+/// Prints a table whose columns fit their content. The first row is the header.
 pub(super) fn table(out: &mut dyn Write, rows: &[Vec<String>]) -> io::Result<()> {
     let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
     let width = |column: usize| {
@@ -109,7 +109,7 @@ pub(super) fn table(out: &mut dyn Write, rows: &[Vec<String>]) -> io::Result<()>
     Ok(())
 }
 
-/// RFC 4648, with padding.
+/// Encodes base64 by RFC 4648, with padding.
 fn base64(bytes: &[u8]) -> String {
     const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);

@@ -52,7 +52,7 @@ fn comparison(side: &str, key: &str, relation: &str, right: &str) -> Result<Comp
     }
 }
 
-/// A relation by its sign.
+/// Parses a comparison operator.
 pub(super) fn relation(sign: &str) -> Result<Relation, String> {
     match sign {
         "=" | "==" => Ok(Relation::Equal),
@@ -78,7 +78,7 @@ fn step(words: &[&str]) -> Result<Step, String> {
     }
 }
 
-/// The words of each part. Parts end with a line or a semicolon; a `#` hides the rest of its line.
+/// Splits text into parts, and those into words. A part ends with a line or a semicolon; `#` starts a comment.
 fn parts(text: &str) -> Result<Vec<Vec<String>>, String> {
     let (mut parts, mut part) = (Vec::new(), Vec::new());
     let mut rest = text;

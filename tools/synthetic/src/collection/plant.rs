@@ -81,7 +81,7 @@ fn plant_duplicate(kind: CollectionKind, operations: &mut [Operation]) -> bool {
     collection
 }
 
-/// For each integer, the times at which its acknowledged insertion ended and its removal began.
+/// For each integer, the indices at which its acknowledged insertion began and ended, and its removal began.
 fn stays(operations: &[Operation]) -> FxHashMap<i64, (u64, u64, u64)> {
     let mut stays = FxHashMap::default();
     for operation in operations {

@@ -17,7 +17,7 @@ fn puts(operation: &Operation) -> bool {
     matches!(operation.f.as_str(), "enqueue" | "push" | "insert")
 }
 
-/// Acknowledged removals of an element, from this share of the history on.
+/// Acknowledged removals of an element, from the fraction `at` of the history on.
 fn removals(operations: &[Operation], at: f64) -> Vec<usize> {
     let removes = |it: &usize| {
         let it = &operations[*it];

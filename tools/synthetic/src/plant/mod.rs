@@ -26,11 +26,11 @@ pub(super) use transaction::{
 use history::{Operation, Outcome, Value};
 use rand_chacha::ChaCha8Rng;
 
-/// Plants a violation into a valid history, searching for a place from this share of it on. Returns
-/// an adapter file. None if there is no place.
+/// Plants a violation into a valid history, searching for a place from the given fraction of it on. Returns a
+/// description of the violation; `None` if there is no place.
 pub(super) type PlantFn = fn(&mut [Operation], f64, &mut ChaCha8Rng) -> Option<String>;
 
-/// All positions, first from this share of the history on, then from its start.
+/// All positions, first from the fraction `at` of the history on, then from its start.
 fn from(operations: &[Operation], at: f64) -> impl Iterator<Item = usize> + use<> {
     let count = operations.len();
     let first = ((count as f64 * at.clamp(0.0, 1.0)) as usize).min(count);

@@ -10,7 +10,7 @@ use rustc_hash::FxHashMap;
 use super::{Request, Response, Subject, list};
 use crate::simulate::below;
 
-/// Most messages that one poll returns.
+/// Maximum number of messages that one poll returns.
 const BATCH: usize = 8;
 
 /// Logs by key, with the positions of the consumers.

@@ -11,7 +11,7 @@ use crate::simulate::below;
 
 /// Number of writes to a key before a new one replaces it.
 const WRITES_PER_KEY: u64 = 32;
-/// Most steps of a transaction.
+/// Maximum number of steps in a transaction.
 const MICROS_MAX: usize = 4;
 /// Number of keys that are read together in a long fork.
 const GROUP: u64 = 3;

@@ -11,14 +11,14 @@ use rustc_hash::FxHashMap;
 use super::parse::{Bank, Read, Transfer};
 use crate::order::precedes;
 
-/// Number of transfers that are tried as the one that was seen by half.
+/// Maximum number of transfers that are tried as the half-seen one.
 const CANDIDATES_MAX: usize = 64;
 /// Number of uncertain transfers among which the search may choose those that were seen completely.
 const OPTIONAL_MAX: usize = 256;
-/// Most steps of the search, for all candidates together.
+/// Maximum number of search steps, for all candidates together.
 const STEPS_MAX: usize = 50_000;
 
-/// The half that a read saw.
+/// The half of a transfer that a read saw.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Half {
     /// The amount left its account, but did not arrive.

@@ -6,7 +6,7 @@ use rustc_hash::FxHashMap;
 
 use super::half_seen::half_seen;
 use super::parse::{Bank, Read, banks};
-use crate::findings::{Basis, Findings, Spending, measured};
+use crate::findings::{Findings, Spending, VerdictBasis, measured};
 use crate::model::UnsuitableOperation;
 use crate::{Budget, Check, CheckOptions, Verdict};
 
@@ -122,7 +122,7 @@ fn check(
             "a single read has no total to be compared with\nhint: give the expected total with --total"
         }
     };
-    let valid = Basis::new(compared, summary, lack).without_unread_keys(operations);
+    let valid = VerdictBasis::new(compared, summary, lack).without_unread_keys(operations);
     let mut check = findings.check(demands.name, spent.or(unknown_start), valid, measurements);
     if check.verdict == Verdict::Invalid && skewed {
         check.broken.push("snapshot-isolation".to_owned());

@@ -145,7 +145,7 @@ fn of_key<'a>(key: &Option<Value>, history: &History<'a>) -> impl Iterator<Item 
     history.operations.iter().filter(move |it| it.key == *key)
 }
 
-/// Whether an acknowledged element was not removed, and cannot have been.
+/// Whether an element with an acknowledged insertion was not removed, and cannot have been.
 fn queue_lost(few: &[&Operation], key: &Option<Value>, history: &History<'_>) -> bool {
     let [enqueue] = few else { return false };
     let may_have_taken = |it: &Operation| {

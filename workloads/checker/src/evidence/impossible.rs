@@ -9,12 +9,12 @@ use super::document::ImpossibleSet;
 use super::verify::{History, Outcome};
 use super::{Kept, Object};
 
-/// Most operations that can be tried in all orders: the number of bits of an integer.
+/// Maximum number of operations that can be tried in all orders: the number of bits of an integer.
 const OPERATIONS_MAX: usize = 64;
 /// Number of operations on an object up to which all are tried, if the given set is not sufficient
 /// as a proof.
 const SHORT: usize = 24;
-/// Most configurations before the search gives up.
+/// Maximum number of configurations before the search gives up.
 const SITUATIONS_MAX: usize = 2_000_000;
 
 /// Whether no order explains the operations of a set, and therefore none explains the history.

@@ -8,7 +8,7 @@ use super::Object;
 use super::verify::{History, Outcome};
 use crate::Witness;
 
-/// The order of the history that must be kept.
+/// The ordering constraint of the history that an explanation must respect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kept {
     /// Real time: an operation that ended before another began comes first.

@@ -4,7 +4,8 @@ use history::{Operation, Outcome as Ended, Value, notation, operations};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::{Claim, Cycle, CycleEdge, EVIDENCE_FORMAT, Evidence, ImpossibleSet, Outcome, verify};
+use super::document::EVIDENCE_FORMAT;
+use super::{Claim, Cycle, CycleEdge, Evidence, ImpossibleSet, Outcome, verify};
 use crate::linearizable::Unlimited;
 use crate::{CheckOptions, Method, Verdict, Witness, checker};
 

@@ -13,7 +13,7 @@ use super::reasons::Reasons;
 use super::search::{Search, Step};
 use super::words;
 
-/// Most edges that the search for a shortest cycle visits once some cycle is known.
+/// Maximum number of edges that the search for a shortest cycle visits once some cycle is known.
 const ALLOWANCE: u64 = 4_000_000;
 
 /// The kinds of cycles that exist, whether or not an example is shown.

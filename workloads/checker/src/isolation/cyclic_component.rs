@@ -7,9 +7,9 @@ use super::transactions::NONE;
 /// The rw edges that a cycle may use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RwEdges {
-    /// Not at all.
+    /// The cycle may use no rw edge.
     Never,
-    /// Without restrictions.
+    /// The cycle may use rw edges without restrictions.
     Any,
     /// Only directly after an edge of one of these kinds, so never two in a row.
     After(Kinds),

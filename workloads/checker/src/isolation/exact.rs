@@ -15,12 +15,12 @@ use rustc_hash::FxHashMap;
 use super::meter::{Meter, Stop};
 use super::weak::{INITIAL, Reads};
 
-/// Most nodes of the graph; the transitive closure takes the square of that in bits.
+/// Maximum number of nodes in the graph; the transitive closure takes the square of that in bits.
 const NODES_MAX: usize = 2048;
-/// Most pairs of writers of the same key.
+/// Maximum number of pairs of writers of the same key.
 const PAIRS_MAX: usize = 1_000_000;
 
-/// Most open decisions; each stores a closure.
+/// Maximum number of open decisions; each stores a transitive closure.
 const DEPTH_MAX: usize = 1000;
 
 /// Sets up to this size are minimised element by element; larger ones are halved first.
@@ -222,8 +222,8 @@ impl Problem {
             && readers.all(|&reader| self.add_miss(reach, reader, other))
     }
 
-    /// With snapshots, each transaction has two nodes: 2t if it was reached by an rw edge, which no
-    /// other may follow, and 2t + 1.
+    /// Adds a certain edge. With snapshots, each transaction has two nodes: 2t if it was reached by an rw edge, which
+    /// no other may follow, and 2t + 1.
     fn add_sure(&self, reach: &mut Reach, from: u32, to: u32) -> bool {
         if self.snapshots {
             reach.add(2 * from, 2 * to + 1) && reach.add(2 * from + 1, 2 * to + 1)

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::kind::Kind;
 use crate::{Anomaly, AnomalyFilter};
 
-/// Most anomalies of a kind with a full description; further ones are only counted.
+/// Maximum number of anomalies of a kind with a full description; further ones are only counted.
 const SHOWN_PER_KIND: usize = 4;
 
 /// The anomalies of a history.

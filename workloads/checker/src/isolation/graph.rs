@@ -16,17 +16,17 @@ use super::transactions::{NONE, Transactions};
 
 /// Kinds of dependencies, as a set of bits.
 pub(super) type Kinds = u8;
-/// The second overwrites what the first wrote.
+/// Write-write dependency: the second transaction overwrites what the first wrote.
 pub(super) const WW: Kinds = 1;
-/// The second read what the first wrote.
+/// Write-read dependency: the second transaction read what the first wrote.
 pub(super) const WR: Kinds = 2;
-/// The second overwrites what the first read.
+/// Read-write anti-dependency: the second transaction overwrites what the first read.
 pub(super) const RW: Kinds = 4;
-/// The same process executed both, in this order.
+/// Process order: the same process executed both transactions, in this order.
 pub(super) const PROCESS: Kinds = 8;
-/// The second began when the first had ended.
+/// Real-time order: the second transaction began after the first had ended.
 pub(super) const REALTIME: Kinds = 16;
-/// An edge from a hub, which continues the same dependency.
+/// An edge from a hub (an auxiliary node that joins many edges), which continues the same dependency.
 pub(super) const HUB: Kinds = 32;
 
 /// A dependency.
@@ -60,7 +60,7 @@ impl Edges {
         }
     }
 
-    /// Every reader misses the writes of all writers (given with their versions), except its own.
+    /// Adds rw edges from every reader to all writers (given with their versions), except to itself.
     pub(super) fn miss(&mut self, readers: &[u32], writers: &[(u32, u32)]) {
         if readers.len() * writers.len() <= 2 * (readers.len() + writers.len()) {
             for &reader in readers {

@@ -30,11 +30,11 @@ use super::words;
 use crate::model::{Initial, UnsuitableOperation};
 use crate::{AnomalyFilter, Budget, Check};
 
-/// Most transactions for which weaker levels are decided too, if the level itself is not decided
-/// exactly. With more, this would cost more than the rest of the check.
+/// Maximum number of transactions for which weaker levels are decided too, if the level itself is not decided exactly.
+/// With more, this would cost more than the rest of the check.
 const IMPLIED_MAX: usize = 100_000;
-/// Most transactions for which causality is tracked if the order of processes does not count,
-/// because each transaction then has its own clock.
+/// Maximum number of transactions for which causality is tracked without process order, because each transaction then
+/// has its own clock.
 const CAUSES_MAX: usize = 4096;
 
 /// Checks transactions that write registers.

@@ -11,7 +11,7 @@ use crate::{AnomalyFilter, Budget, Check, CheckOptions, CheckerInfo};
 /// Number of levels.
 const LEVELS: usize = Level::ALL.len();
 
-/// `LEVEL` counts from the strongest level.
+/// Checks list-append transactions at the `LEVEL`th isolation level, counted from the strongest.
 fn list_append<const LEVEL: usize>(
     operations: &[Operation],
     options: &CheckOptions,
@@ -21,7 +21,7 @@ fn list_append<const LEVEL: usize>(
     check_list_append(operations, level, options.witness, &AnomalyFilter::default(), budget)
 }
 
-/// `LEVEL` counts from the strongest level.
+/// Checks register transactions at the `LEVEL`th isolation level, counted from the strongest.
 fn rw_register<const LEVEL: usize>(
     operations: &[Operation],
     options: &CheckOptions,

@@ -130,7 +130,7 @@ impl<'a> Transactions<'a> {
         self.operations.len()
     }
 
-    /// All of them.
+    /// The numbers of all transactions.
     pub(super) fn all(&self) -> std::ops::Range<u32> {
         0..self.operations.len() as u32
     }

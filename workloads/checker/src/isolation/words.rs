@@ -7,12 +7,12 @@ use super::level::{Level, Levels};
 use super::transactions::{Model, Transactions, shortened, stated_steps};
 use crate::{Anomaly, CounterexampleOperation, DependencyEdge};
 
-/// Most characters of a value that are shown.
+/// Maximum number of characters of a value that are shown.
 const VALUE_SHOWN: usize = 60;
 /// Number of elements that are shown at the end of a long list.
 const ELEMENTS_SHOWN: usize = 4;
 
-/// Most steps of a transaction that is shown in full.
+/// Maximum number of steps of a transaction that is shown in full.
 const STEPS_SHOWN: usize = 10;
 
 /// Name of the transaction at this position of an anomaly: T1, T2, ...

@@ -8,7 +8,7 @@ use super::cycles::{cycles, early_polls};
 use super::logs::Logs;
 use super::order::orders;
 use super::traffic::{Action, Message, Traffic};
-use crate::findings::{Basis, Findings, Spending, measured};
+use crate::findings::{Findings, Spending, VerdictBasis, measured};
 use crate::model::UnsuitableOperation;
 use crate::order::expect_some;
 use crate::{Budget, Check, CheckOptions};
@@ -75,7 +75,7 @@ fn judge(
         counted(judge.polled, "message"),
         counted(keys, "log")
     );
-    let valid = Basis::new(judge.polled, summary, "no poll returned a message")
+    let valid = VerdictBasis::new(judge.polled, summary, "no poll returned a message")
         .without(judge.unseen, "acknowledged message", "that nobody polled")
         .without_others(operations, FUNCTIONS);
     Ok(judge.findings.check(name, spent, valid, measurements))

@@ -22,9 +22,9 @@ pub(super) struct Log {
 /// All logs.
 #[derive(Debug)]
 pub(super) struct Logs {
-    /// By the number of the key.
+    /// The log of each key, by the key's number.
     pub(super) logs: Vec<Log>,
-    /// By the number of the message. None if its position is unknown.
+    /// The place of each message, by its number. `None` if it is unknown.
     places: Vec<Option<Place>>,
     /// By the position of the operation: whether its sends certainly took effect.
     visible: Vec<bool>,

@@ -7,7 +7,7 @@ use super::logs::Logs;
 use super::traffic::{Action, Message, Traffic, Transport};
 use crate::findings::{Findings, Spending};
 
-/// Most skipped messages that are named.
+/// Maximum number of skipped messages that are named.
 const NAMED_MAX: i64 = 4;
 
 /// The last message of a process on each key, with its operation.
@@ -16,7 +16,7 @@ type Last = FxHashMap<u32, (Message, usize)>;
 #[derive(Default)]
 struct Process {
     polled: Last,
-    /// The same for operations that failed since then.
+    /// Like `polled`, for the operations that have failed since then.
     aborted: Last,
     sent: Last,
 }

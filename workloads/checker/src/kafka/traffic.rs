@@ -50,7 +50,7 @@ pub(super) struct Fate {
 /// A history of sends and polls.
 #[derive(Debug, Default)]
 pub(super) struct Traffic<'a> {
-    /// By the position of the operation.
+    /// The action of each operation, by its position.
     pub(super) actions: Vec<Action>,
     pub(super) fates: Vec<Fate>,
     pub(super) keys: Vec<Value>,

@@ -10,7 +10,7 @@ use super::narrate::{Narrator, label};
 use crate::model::{Entry, Model};
 use crate::{Counterexample, CounterexampleOperation, PrefixStep, StuckOperation};
 
-/// Most steps of the plain search for the longest valid prefix.
+/// Maximum number of steps of the plain search for the longest valid prefix.
 const STEPS_MAX: u64 = 200_000;
 
 /// Approximate memory limit of that search in bytes.
@@ -105,7 +105,7 @@ pub(crate) fn describe_operation<M: Model>(
     describe(model, number, entry, &entry.op, operation)
 }
 
-/// `exact` is the operation before it was weakened.
+/// Describes an entry of a counterexample. `exact` is the operation before it was weakened.
 fn describe<M: Model>(
     model: &M,
     number: usize,

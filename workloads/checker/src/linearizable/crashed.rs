@@ -12,7 +12,7 @@ pub(super) struct Group {
 }
 
 impl Group {
-    /// The first that has not taken effect.
+    /// The first operation of the group that has not taken effect.
     pub(super) fn next(&self) -> Option<u32> {
         self.ops.get(self.used).copied()
     }
@@ -121,7 +121,7 @@ impl Crashed {
         self.counts.iter().zip(&self.live).map(|(counts, live)| counts & live)
     }
 
-    /// The spare bit of each count.
+    /// The guard bit of each packed count, with which counts are compared by subtraction.
     pub(super) fn guards(&self) -> &[u64] {
         &self.guards
     }

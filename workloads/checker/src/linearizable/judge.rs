@@ -26,7 +26,7 @@ use crate::{
 /// The name of the check.
 const NAME: &str = "linearizable";
 
-/// Most counterexamples that are shown; further keys are only counted.
+/// Maximum number of counterexamples that are shown; further keys are only counted.
 const COUNTEREXAMPLES_MAX: usize = 8;
 
 /// Options of the check.
@@ -43,7 +43,7 @@ enum KeyVerdict {
     /// Valid, with the order that explains it if it was requested.
     Valid(Option<Vec<u64>>),
     Unknown(String),
-    /// Boxed, because most keys are valid.
+    /// Invalid, with a counterexample. Boxed, because most keys are valid.
     Invalid(Box<Counterexample>),
 }
 

@@ -10,13 +10,13 @@ use super::decide::decide;
 use super::meter::Meter;
 use crate::model::{Decision, Entry, Model, OPEN};
 
-/// Most steps of an attempt at a smaller set. An attempt that needs more is abandoned.
+/// Maximum number of steps of one attempt at a smaller set. An attempt that needs more is abandoned.
 const STEPS_PER_ATTEMPT: u64 = 100_000;
 
-/// Most steps of all attempts, in addition to twice the steps of the decision.
+/// Maximum number of steps of all attempts, in addition to twice the steps of the decision.
 const STEPS_MAX: u64 = 3_000_000;
 
-/// Most attempts at a smaller set.
+/// Maximum number of attempts at a smaller set.
 const ATTEMPTS_MAX: usize = 10_000;
 
 /// Largest set that is tried again with the exact cas operations.
@@ -104,7 +104,7 @@ struct Minimiser<'a, 'b, M: Model> {
     kept: Vec<u64>,
     stamp: u64,
     attempts: usize,
-    /// Most steps of one attempt, and the remaining steps of all attempts.
+    /// Maximum number of steps of one attempt; `left` has the remaining steps of all attempts.
     allowance: u64,
     left: u64,
     meter: &'a Meter<'b>,
@@ -152,8 +152,8 @@ impl<'a, 'b, M: Model> Minimiser<'a, 'b, M> {
         self.shrink(start)
     }
 
-    /// The last few of `early` that fail. The violation is mostly near the end, and small sets are
-    /// decided quickly even if the whole is hard.
+    /// The last few entries of `early` that fail. The violation is mostly near the end, and small sets are decided
+    /// quickly even if the whole is hard.
     fn window(&mut self, early: &[usize]) -> Option<Vec<usize>> {
         let mut size = 8;
         while size < early.len() {

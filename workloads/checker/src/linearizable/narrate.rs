@@ -5,7 +5,7 @@ use history::plural::counted;
 use rustc_hash::FxHashSet;
 
 use super::contradiction::{Before, Contradiction};
-use crate::model::{Entry, Model, Telling};
+use crate::model::{Entry, Model, OperationLabels};
 use crate::{CounterexampleOperation, PrefixStep, StuckOperation};
 
 /// The name of the `number`th operation: A, B, ..., Z, A1, B1, ...
@@ -40,7 +40,7 @@ pub(super) struct Narrator<'a, M: Model> {
     pub(super) operations: &'a [CounterexampleOperation],
 }
 
-impl<M: Model> Telling for Narrator<'_, M> {
+impl<M: Model> OperationLabels for Narrator<'_, M> {
     fn name(&self, operation: usize) -> String {
         self.operations[operation].label.clone()
     }

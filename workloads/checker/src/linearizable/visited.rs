@@ -23,7 +23,7 @@ pub(super) struct Visited {
 
 const EMPTY: u32 = u32::MAX;
 
-/// Most records of a place that are compared, the latest first. Missing one only costs time.
+/// Maximum number of records of a place that are compared, the latest first. Missing one only costs time.
 const COMPARED_MAX: usize = 256;
 
 impl Visited {

@@ -8,11 +8,11 @@ use crate::model::{Decision, Initial, ObjectModel, UnsuitableOperation};
 use crate::process_order::sequential;
 use crate::staleness::{Staleness, at_most, staleness};
 
-/// Most objects, and most operations of each, for which this additional information is computed.
+/// Maximum number of objects, and of operations on each, for which weaker guarantees are computed.
 const OBJECTS_MAX: usize = 4;
 const OPERATIONS_MAX: usize = 2_000;
 
-/// Most steps for each guarantee.
+/// Maximum number of steps for each guarantee.
 const STEPS_MAX: u64 = 20_000;
 
 /// A clause for the end of the summary, such as `; still, each such key is sequentially

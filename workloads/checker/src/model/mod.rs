@@ -44,7 +44,7 @@ pub use mutex::{Mutex, MutexOp, MutexState};
 pub use numbers::Numbers;
 pub use register::{Register, RegisterOp, RegisterState};
 pub use set::{Members, Set, SetOp};
-pub use specification::{Decision, Encoded, Model, ObjectModel, Telling};
+pub use specification::{Decision, Encoded, Model, ObjectModel, OperationLabels};
 pub use table::{MODELS, ModelInfo, UnsuitableOperation, model};
 pub use versioned_register::{VersionedRegister, VersionedRegisterOp, VersionedRegisterState};
 

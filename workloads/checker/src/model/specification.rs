@@ -18,7 +18,7 @@ pub enum Decision {
 }
 
 /// Names and times of the operations of a small set, by their positions.
-pub trait Telling {
+pub trait OperationLabels {
     /// Its name, such as `A`.
     fn name(&self, operation: usize) -> String;
 
@@ -175,7 +175,7 @@ pub trait Model: Sync {
         &self,
         _all: &[Entry<Self::Op>],
         _subset: &[Entry<Self::Op>],
-        _telling: &dyn Telling,
+        _telling: &dyn OperationLabels,
     ) -> Option<Vec<String>> {
         None
     }

@@ -19,7 +19,7 @@ use crate::model::{is_insertion, is_peek};
 use crate::order::acknowledged;
 use crate::{Check, CheckOptions, CheckerInfo, Verdict};
 
-/// The models that are judged so.
+/// The models that are checked online as collections.
 const MODELS: &[&str] = &[
     "queue",
     "fifo-queue",
@@ -29,11 +29,11 @@ const MODELS: &[&str] = &[
     "priority-queue",
     "max-priority-queue",
 ];
-/// Most operations that are kept. Beyond that, nothing is judged any more.
+/// Maximum number of operations that are kept. Beyond that, nothing is checked any more.
 const KEPT_MAX: usize = 1 << 18;
-/// Fewest new operations after which all are judged without being asked.
+/// Minimum number of new operations after which a check starts by itself, without a `probe`.
 const BATCH: usize = 1 << 15;
-/// Most questions of a check for its budget; a check of values that came once asks fewer.
+/// Maximum number of times that a check polls its budget; a check of unique values polls it less often.
 const QUESTIONS_MAX: u64 = 2_000;
 
 /// Judges collections, by key.
@@ -48,7 +48,7 @@ pub(super) struct Collections {
     obstacle: Option<String>,
     /// The reason why forgetting may have hidden a violation.
     doubt: Option<&'static str>,
-    /// The number of kept operations at which they are judged without being asked.
+    /// The number of kept operations at which a check starts by itself.
     due: usize,
     /// Whether a completion came since the last check.
     is_new: bool,

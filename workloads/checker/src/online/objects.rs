@@ -17,17 +17,17 @@ use crate::linearizable::Meter;
 use crate::model::Initial;
 use crate::transitions::{Call, Frontier, Known, Own, Table, Transitions};
 
-/// Most steps for one event. Beyond that, the object is not judged any more.
+/// Maximum number of steps for one event. Beyond that, the object is not checked any more.
 const STEPS_MAX: u64 = 100_000;
-/// The work on a known model that each operation pays for, and the most that is saved for later.
-/// An object that needs more is not judged any more: the checker is much faster on it.
+/// The work credit that each operation earns on a known model, and the cap on saved credit. An object that needs more
+/// is not checked online any more: the offline checker is much faster on it.
 const WORK_PER_OPERATION: u64 = 500;
 const WORK_MAX: u64 = 2_000_000;
-/// Most known transitions; then those that are no longer needed are forgotten.
+/// Maximum number of cached transitions; at the limit, those that are no longer needed are dropped.
 const TABLE_MAX: usize = 1 << 20;
-/// Most events of an object that wait for an open operation.
+/// Maximum number of an object's events that wait for an open operation.
 const WAITING_MAX: usize = 1 << 18;
-/// Most objects. Further ones are not judged.
+/// Maximum number of objects. Further ones are not checked.
 const KEYS_MAX: usize = 1 << 18;
 
 const IMPOSSIBLE: &str = "an operation was impossible";
@@ -35,14 +35,14 @@ const IMPOSSIBLE: &str = "an operation was impossible";
 /// Judges objects, by key.
 pub(super) struct Objects {
     table: Arc<Table>,
-    /// The size of the table at which it is made anew.
+    /// The size at which the table of transitions is rebuilt.
     table_max: usize,
     initial: Value,
     keys: FxHashMap<Option<Value>, Object>,
     /// Whether the specification is a known one, whose queries change nothing.
     is_known: bool,
     has_too_many_keys: bool,
-    /// The work that is paid for and not yet done.
+    /// The work credit that is earned and not yet spent.
     credit: u64,
 }
 

@@ -3,12 +3,12 @@
 use history::{Event, EventKind, Operation, Outcome, Process, Value};
 use rustc_hash::FxHashMap;
 
-/// Most open operations.
+/// Maximum number of open operations.
 const OPEN_MAX: usize = 1 << 16;
 
 /// The meaning of an event.
 pub(super) enum Paired<'o> {
-    /// It is not one of a client, or the stream is no history any more.
+    /// The event is not a client's, or the stream is no longer a valid history.
     Nothing,
     /// It begins this operation, whose outcome is unknown so far.
     Invoked(&'o Operation),

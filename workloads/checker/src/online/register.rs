@@ -21,9 +21,9 @@ use crate::model::{Decision, Initial, ObjectModel, Register};
 use crate::order::acknowledged;
 use crate::{Budget, CheckOptions};
 
-/// Fewest new operations after which a register is judged without being asked.
+/// Minimum number of new operations after which a register is checked without a `probe`.
 const BATCH: usize = 128;
-/// Most steps of a search that can be repeated later.
+/// Maximum number of steps of a search that can be repeated later.
 const STEPS_MAX: u64 = 500_000;
 /// Numbers of operations before an impossible one that are searched without the earlier ones.
 const PART_LENGTHS: [usize; 3] = [4, 16, 64];
@@ -40,7 +40,7 @@ struct Start {
     event: u64,
 }
 
-/// The way in which a register is judged.
+/// The budget and options for one check of a register.
 #[derive(Clone, Copy)]
 pub(super) struct Effort<'b> {
     pub(super) budget: &'b dyn Budget,
@@ -67,7 +67,7 @@ impl Results {
     }
 }
 
-/// What is left of a register without operations.
+/// The state that is kept of a register once all its operations are forgotten.
 #[derive(Debug, Clone)]
 pub(super) struct Rest {
     /// Its value after the fixed order.
@@ -107,7 +107,7 @@ pub(super) struct Record {
     is_new: bool,
     /// Whether the last search was too long. It is repeated only when it is due.
     is_hard: bool,
-    /// The number of pending operations at which the register is judged without being asked.
+    /// The number of pending operations at which the register is checked without a `probe`.
     due: usize,
     /// Index of its latest invocation.
     pub(super) latest: u64,
@@ -165,7 +165,7 @@ impl Record {
         self.pending.len() >= self.due
     }
 
-    /// Judges the register if there is news, and the search is not known to be long.
+    /// Checks the register if it has new operations, and the search is not known to be long.
     pub(super) fn probe(&mut self, effort: Effort<'_>, results: &mut Results) {
         if self.is_new && (!self.is_hard || effort.is_last) {
             self.judge(effort, results);
@@ -356,8 +356,8 @@ impl Record {
         }
     }
 
-    /// What is left if all operations are forgotten. None while one may still take effect, or is
-    /// outside of the fixed order.
+    /// The state to keep if all operations are forgotten. `None` while one may still take effect, or is outside of the
+    /// fixed order.
     pub(super) fn rest(&self) -> Option<Rest> {
         let counts =
             |kept: &Operation| kept.outcome == Outcome::Ok && kept.invoke_index >= self.tail.event;

@@ -12,18 +12,18 @@ use crate::Budget;
 use crate::linearizable::StepBudget;
 use crate::model::{Initial, ObjectModel, Register};
 
-/// Most operations at the end of an order that later ones may still rearrange cheaply.
+/// Maximum number of operations at the end of an order that later ones may still rearrange cheaply.
 const LAG_MAX: usize = 32;
 /// Number of keys without operations whose value is remembered, for each operation of the capacity.
 const RESTING_PER_OPERATION: usize = 10;
-/// Most questions to the budget of a search before the stream ends.
+/// Maximum number of times that a search polls its budget, before the stream ends.
 const QUESTIONS_MAX: u64 = 4_000;
 
 /// Judges registers.
 #[derive(Debug)]
 pub(super) struct Registers {
     initial: Initial,
-    /// Most stored operations and keys.
+    /// Maximum number of stored operations and keys.
     pub(super) capacity: usize,
     records: FxHashMap<Option<Value>, Record>,
     resting: FxHashMap<Option<Value>, Rest>,
@@ -32,7 +32,7 @@ pub(super) struct Registers {
     /// Number of invocations that fit in before the stored operations are counted again.
     room: usize,
     results: Results,
-    /// The operation that is none of a register. Nothing is judged from there on.
+    /// The first operation that is not a register operation. Nothing is checked from there on.
     obstacle: Option<String>,
 }
 
@@ -99,7 +99,7 @@ impl Registers {
         std::mem::take(&mut self.results.violations)
     }
 
-    /// Judges the registers with news. `last` is the budget at the end of the stream.
+    /// Checks the registers that have new operations. `last` is the budget at the end of the stream.
     pub(super) fn probe(&mut self, last: Option<&dyn Budget>) -> Vec<Violation> {
         let lag = self.lag();
         for record in self.records.values_mut() {
@@ -133,7 +133,7 @@ impl Registers {
         self.room = self.capacity.saturating_sub(self.used()).max(self.capacity / 4).max(1);
     }
 
-    /// A key without operations takes the room of one.
+    /// The used capacity. A key without operations counts as one operation.
     fn used(&self) -> usize {
         self.records.values().map(|record| record.held().max(1)).sum()
     }

@@ -29,11 +29,11 @@ use crate::{
 
 /// Number of operations up to which a stream is judged as a whole.
 const CAPACITY: usize = 100_000;
-/// Most questions to the budget of a check before the stream ends.
+/// Maximum number of times that a check polls its budget, before the stream ends.
 const QUESTIONS_MAX: u64 = 2_000;
 const NO_OBSERVATION: &str = "no operation returned anything to compare";
 
-/// A judge for a stream of events, whose memory does not grow with the number of events.
+/// An online checker for a stream of events, whose memory does not grow with the number of events.
 pub struct Watcher {
     judge: Judge,
     checker: Checker,
@@ -87,8 +87,7 @@ pub struct Ending {
 }
 
 impl Watcher {
-    /// A judge for this property of this model, or for its default. None if it needs the whole
-    /// history.
+    /// An online checker for this property of this model, or for its default. `None` if it needs the whole history.
     pub fn new(model: &str, property: Option<&str>, options: &CheckOptions) -> Option<Watcher> {
         let info = checker(model, property)?;
         let judge = if info.property != "linearizable" {
@@ -104,7 +103,7 @@ impl Watcher {
         Some(Watcher::with_judge(judge, Checker::Known(info), options.clone()))
     }
 
-    /// A judge for linearizable objects with this specification.
+    /// An online checker for linearizable objects with this specification.
     pub fn with_transitions(transitions: &Arc<dyn Transitions>, initial: Value) -> Watcher {
         let judge = Judge::Objects(Box::new(Objects::new(transitions, initial.clone())));
         let initial = Some(Initial::Value(initial));
@@ -141,7 +140,7 @@ impl Watcher {
         self
     }
 
-    /// The way in which this judge works.
+    /// The way in which this checker works.
     pub fn watched(&self) -> Watched {
         match self.judge {
             Judge::Registers(_) => Watched::Registers,
@@ -244,7 +243,7 @@ impl Watcher {
         }
     }
 
-    /// Replaces the verdict of the judge by that of the checker.
+    /// Replaces the online verdict by that of the checker of whole histories.
     fn judge_whole(&mut self, all: &[Operation], ending: Ending, budget: &dyn Budget) -> Ending {
         let check = match &self.checker {
             _ if all.is_empty() => Err("no operation was recorded".to_owned()),

@@ -26,9 +26,9 @@ use crate::{
 
 /// The capacity of a watcher, in windows.
 const WINDOWS: usize = 5;
-/// Most violations that are remembered, so that each is reported once.
+/// Maximum number of violations that are remembered, so that each is reported once.
 const REPORTED_MAX: usize = 100_000;
-/// Most written values that are remembered.
+/// Maximum number of written values that are remembered.
 const WRITTEN_MAX: usize = 1 << 20;
 
 /// Judges the latest operations.

@@ -29,7 +29,7 @@ use super::{Anomaly, Budget, Check, CheckOptions, PartitionCounts, Verdict, Witn
 use crate::findings::unanswered;
 use crate::model::{Decision, Entry, Model, ObjectModel, UnsuitableOperation};
 
-/// Most steps of the preceding linearizability check.
+/// Maximum number of steps of the preceding linearizability check.
 const LINEARIZABLE_STEPS: u64 = 100_000;
 
 /// Checks that each key of the history is a sequentially consistent object of the model `M`.

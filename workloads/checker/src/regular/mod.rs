@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::plural::counted;
 use history::{Operation, Outcome, Value};
 
-use crate::findings::{Basis, Findings, Spending, brief, label, text};
+use crate::findings::{Findings, Spending, VerdictBasis, brief, label, text};
 use crate::model::{Initial, UnsuitableOperation};
 use crate::order::{acknowledged, by_key};
 use crate::set_full::read_with_or_without;
@@ -37,7 +37,8 @@ struct Write {
 struct Writes<'a> {
     /// For each value and each start of a write: the write so far that ends last.
     by_value: BTreeMap<&'a Value, Vec<(u64, Write)>>,
-    /// By their ends. A write is left out if a write that began later has ended before it.
+    /// The acknowledged writes, sorted by their ends. A write is left out if a write that began later has ended before
+    /// it.
     acknowledged: Vec<Write>,
     failed: BTreeMap<&'a Value, usize>,
 }
@@ -80,7 +81,7 @@ struct Seen<'a> {
     position: usize,
     value: &'a Value,
     is_initial: bool,
-    /// None for a register.
+    /// The element of a set that the result is about; `None` for a register.
     element: Option<&'a Value>,
 }
 
@@ -162,7 +163,7 @@ impl<'a> Judge<'a> {
         self.findings.check(
             "regular",
             spent,
-            Basis::new(self.reads, claim, "no read succeeded"),
+            VerdictBasis::new(self.reads, claim, "no read succeeded"),
             Vec::new(),
         )
     }

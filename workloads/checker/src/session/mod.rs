@@ -157,5 +157,5 @@ fn check(
     })
 }
 
-/// Most anomalies that are shown; further keys are only counted.
+/// Maximum number of anomalies that are shown; further keys are only counted.
 const ANOMALIES_MAX: usize = 8;

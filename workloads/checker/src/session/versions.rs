@@ -132,7 +132,7 @@ fn add_cas(graph: &mut Graph, entries: &[Entry<RegisterOp>], is_ambiguous: &[boo
     }
 }
 
-/// The last operation of a session: value and position.
+/// The last write and the last read of a session, each as value and position.
 #[derive(Default)]
 struct Session {
     written: Option<(u32, usize)>,
@@ -240,7 +240,7 @@ fn cycle(
     starts.filter_map(|start| shortest(graph, start as u32, &left)).min_by_key(Vec::len)
 }
 
-/// Most nodes from which a cycle is searched.
+/// Maximum number of nodes from which a cycle is searched.
 const STARTS_MAX: usize = 64;
 
 /// The shortest cycle through `start`, breadth first.

@@ -7,7 +7,7 @@ use history::plural::counted;
 use history::{Float, Operation, Value};
 
 use super::timeline::{Element, Timeline};
-use crate::findings::{Basis, Findings, Spending, brief, label, measured, text};
+use crate::findings::{Findings, Spending, VerdictBasis, brief, label, measured, text};
 use crate::model::{Initial, UnsuitableOperation};
 use crate::order::{by_key, has_times};
 use crate::{Budget, Check, CheckOptions, Measurement};
@@ -74,7 +74,7 @@ pub(crate) fn check(
     let measurements = measurements(&mut tally, &findings);
     let summary =
         format!("{} stable, {} never read", counted(tally.stable, "element"), tally.never_read);
-    let valid = Basis::new(tally.stable, summary, "no element was observed to be stable");
+    let valid = VerdictBasis::new(tally.stable, summary, "no element was observed to be stable");
     Ok(findings.check("set-full", spent, valid, measurements))
 }
 

@@ -1,4 +1,4 @@
-//! A specification of the user as a model of the checkers.
+//! Adapts a user-defined specification to the checkers' model interface.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -12,9 +12,9 @@ use crate::Budget;
 use crate::linearizable::Meter;
 use crate::model::{Encoded, Entry, Model, OPEN};
 
-/// Most steps to find a later start for an explanation.
+/// Maximum number of steps to find a later start for an explanation.
 const STEPS_MAX: u64 = 200_000;
-/// Fewest operations in an explanation, unless the history has fewer.
+/// Minimum number of operations in an explanation, unless the history has fewer.
 const SHOWN_MIN: usize = 4;
 
 /// An object with the specification of a table.
@@ -55,7 +55,7 @@ impl Model for Own {
         self.table.next(*state, *op)
     }
 
-    /// Nobody knows, because any function may change the state somewhere.
+    /// Always false, because any user-defined function may change some state.
     fn is_read_only(&self, _op: &u32) -> bool {
         false
     }

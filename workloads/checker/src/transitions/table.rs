@@ -1,4 +1,4 @@
-//! Remembers the transitions of a specification, which may be slow to ask.
+//! Caches the transitions of a specification, which may be slow to evaluate.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -45,7 +45,7 @@ impl Table {
         known.calls.len() + known.size + known.next.len()
     }
 
-    /// The effort so far: one for each question, and the size of the state if it was a new one.
+    /// The work done so far: one for each lookup, plus the size of the state if it was a new one.
     pub(crate) fn work(&self) -> u64 {
         self.known().work
     }

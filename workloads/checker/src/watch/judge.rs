@@ -7,7 +7,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::changes::Changes;
 use super::origins::report_wrong_revisions;
 use super::streams::{Change, Range, Stream, Watch, name, streams};
-use crate::findings::{Basis, Findings, Spending, brief, measured};
+use crate::findings::{Findings, Spending, VerdictBasis, brief, measured};
 use crate::model::UnsuitableOperation;
 use crate::order::expect_some;
 use crate::{Budget, Check, CheckOptions};
@@ -56,7 +56,7 @@ pub(crate) fn check(
     );
     let lack = "no watch delivered anything to check: a change, two bookmarks (progress notifications), \
          or a bookmark after the requested revision";
-    let valid = Basis::new(delivered + bookmarks, summary, lack).without(
+    let valid = VerdictBasis::new(delivered + bookmarks, summary, lack).without(
         silent,
         "watch",
         "that delivered nothing",

@@ -21,7 +21,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::changes::Changes;
 use super::origins::report_wrong_revisions;
 use super::streams::{Change, Page, Scan, Stream, name, scan, streams, wanted};
-use crate::findings::{Basis, Findings, Spending, brief, measured};
+use crate::findings::{Findings, Spending, VerdictBasis, brief, measured};
 use crate::model::UnsuitableOperation;
 use crate::order::expect_some;
 use crate::{Budget, Check, CheckOptions};
@@ -66,7 +66,8 @@ pub(crate) fn check(
         counted(scans, "scan")
     );
     let compared = (known + scans).saturating_sub(1);
-    let valid = Basis::new(compared, summary, "fewer than two changes or scans have a revision");
+    let valid =
+        VerdictBasis::new(compared, summary, "fewer than two changes or scans have a revision");
     let measurements = vec![measured("scans", scans), measured("changes known", known)];
     Ok(judge.findings.check("revisions", spent, valid, measurements))
 }

@@ -146,7 +146,7 @@ pub(super) fn streams(operations: &[Operation]) -> Result<Vec<Stream<'_>>, Unsui
     Ok(streams)
 }
 
-/// Where nobody writes null, a change to null is a deletion.
+/// Treats a change to null as a deletion, for histories in which no operation writes null.
 fn take_null_as_deletion(stream: &mut Stream<'_>) {
     let Stream::Watch(watch) = stream else { return };
     for change in watch.responses.iter_mut().flat_map(|response| &mut response.changes) {

@@ -35,7 +35,7 @@ pub struct EdnReader<'a> {
     pub(crate) without_process: u64,
 }
 
-/// The process of an event.
+/// The process field of an event.
 enum Who {
     Number(u64),
     /// The nemesis or a client. A keyword or symbol has a colon.
@@ -57,7 +57,7 @@ struct Fields {
     /// Whether the value was a tagged tuple; `key` is then its key.
     tuple: bool,
     has_value: bool,
-    /// Fields that may have what others lack.
+    /// Unrecognised fields, which may hold data that the known ones lack.
     others: Others,
     /// Fields that have another name in the history.
     renamed: Vec<SmolStr>,

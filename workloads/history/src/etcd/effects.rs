@@ -1,4 +1,4 @@
-//! What a request of etcd read and changed, as far as its response tells.
+//! The reads and changes of an etcd request, as far as its response shows them.
 
 use rustc_hash::FxHashMap;
 use smol_str::SmolStr;

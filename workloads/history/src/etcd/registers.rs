@@ -12,10 +12,10 @@ use super::{Part, Translation};
 use crate::source::ReadError;
 use crate::{EventKind, Value};
 
-/// Most reads of keys that ranges did not return. Their number is that of ranges times keys.
+/// Maximum number of implied reads of keys that ranges did not return. Their number is that of ranges times keys.
 const ABSENCES_MAX: usize = 500_000;
 
-/// What all requests together tell about the keys.
+/// The facts about the keys that all requests together reveal.
 #[derive(Default)]
 struct Keys<'r> {
     /// The keys that were put, or may have been.

@@ -27,7 +27,7 @@ use super::{
 use answers::Answers;
 pub use order::EventOrder;
 use order::Indexes;
-pub use stream::{Examined, examine};
+pub use stream::{StreamPart, examine};
 
 /// Options for collecting operations.
 #[derive(Debug, Clone, Copy)]
@@ -115,7 +115,7 @@ pub enum RecordingError {
         /// The function.
         f: String,
     },
-    /// No write says what it writes before it is over.
+    /// All writes have their value only in the completion, not in the invocation.
     #[error(
         "event {index}: this write has no value, and its completion has one\nhint: the value belongs \
         to the invocation, because a write may take effect without a completion"
@@ -142,7 +142,7 @@ pub enum RecordingError {
         /// The reason.
         why: String,
     },
-    /// The values of a stream have keys, which the reader was not told.
+    /// The values of a stream are pairs with a key, but the reader was not told so.
     #[error(
         "values are pairs of a key and a value, as in Jepsen's independent workloads\n\
         hint: --independent"
@@ -185,7 +185,7 @@ struct Collector {
     answers: Answers,
     /// Number of completions without an invocation.
     completions_alone: u64,
-    /// Their processes.
+    /// The processes of the completions without an invocation.
     alone: FxHashSet<u64>,
 }
 

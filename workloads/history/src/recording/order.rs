@@ -24,27 +24,27 @@ use crate::{EventKind, Operation};
 /// The order of the events of a history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum EventOrder {
-    /// That of the lines, unless indexes or times show that these are logs in sequence.
+    /// The order of the lines, unless indexes or times show that several logs were concatenated.
     #[default]
     Detect,
-    /// That of the lines.
+    /// The order of the lines.
     Lines,
-    /// That of the times.
+    /// The order of the times.
     Times,
 }
 
-/// Gives events indexes that ascend, and remembers their own.
+/// Gives events ascending indexes, and remembers their original ones.
 #[derive(Debug, Default)]
 pub(super) struct Indexes {
     next: u64,
-    /// Whether the own indexes do not ascend.
+    /// Whether the original indexes do not ascend.
     are_shuffled: bool,
-    /// The own index of each event from the first on that does not ascend.
+    /// The original index of each event, from the first one that does not ascend.
     own: FxHashMap<u64, u64>,
 }
 
 impl Indexes {
-    /// The index of the next event, whose own is `own`.
+    /// The index of the next event, whose original index is `own`.
     pub(super) fn next(&mut self, own: u64) -> u64 {
         self.are_shuffled |= own < self.next;
         if self.are_shuffled {
@@ -155,8 +155,7 @@ fn moments(operations: &[Operation]) -> Vec<Moment> {
     moments
 }
 
-/// The own index of each event, if these order all events: no two are equal, and they ascend in
-/// each process.
+/// The original index of each event, if these order all events: no two are equal, and they ascend in each process.
 fn ranks(moments: &[Moment], indexes: &Indexes) -> Option<FxHashMap<u64, u64>> {
     let mut latest: FxHashMap<u64, u64> = FxHashMap::default();
     let mut all: Vec<u64> = Vec::with_capacity(moments.len());
@@ -177,11 +176,11 @@ fn ranks(moments: &[Moment], indexes: &Indexes) -> Option<FxHashMap<u64, u64>> {
 #[derive(Debug, Default)]
 struct StepsBack {
     count: u64,
-    /// The largest of them in nanoseconds.
+    /// The largest step back, in nanoseconds.
     most: u64,
     /// Whether the time of a process goes back.
     is_in_process: bool,
-    /// Whether only processes that had no events before follow each of them.
+    /// Whether each step back is followed only by processes that had no events before, as between concatenated logs.
     are_between_logs: bool,
     /// Whether each completion directly follows its invocation, and no time of a process goes back.
     are_between_pairs: bool,

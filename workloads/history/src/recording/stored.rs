@@ -5,8 +5,8 @@ use rustc_hash::FxHashSet;
 use crate::plural::counted;
 use crate::{Operation, Outcome, Value};
 
-/// Takes the values of such writes from their completions, as Knossos does, if the reads show that: they
-/// return a completion's value that nobody sent, and never the value of its invocation. Returns a note.
+/// Takes the values of such writes from their completions, as Knossos does, if reads return a completion's value that
+/// no client sent, and never the value of its invocation. Returns a note.
 pub(super) fn adopt(operations: &mut [Operation]) -> Option<String> {
     let changed = || operations.iter().filter(|operation| is_changed(operation));
     changed().next()?;

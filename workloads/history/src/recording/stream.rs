@@ -8,7 +8,7 @@ use crate::{Event, EventKind, Operation, Process, ProcessReuse};
 
 /// The operations in a part of a stream.
 #[derive(Debug)]
-pub struct Examined {
+pub struct StreamPart {
     /// The operations, in the order of their invocations.
     pub operations: Vec<Operation>,
     /// Notes for the user, one sentence each.
@@ -19,7 +19,7 @@ pub struct Examined {
 
 /// Looks for the mistakes that [`record`](super::record) refuses or repairs, in consecutive events
 /// whose indexes ascend. The part may begin while operations are open.
-pub fn examine(events: &[Event], order: EventOrder) -> Result<Examined, RecordingError> {
+pub fn examine(events: &[Event], order: EventOrder) -> Result<StreamPart, RecordingError> {
     let options = RecordingOptions { reuse: ProcessReuse::Rename, order, completions_alone: false };
     let mut collector = Collector::new(options);
     let (mut seen, mut begun_before) = (FxHashSet::default(), 0_u64);
@@ -49,5 +49,5 @@ pub fn examine(events: &[Event], order: EventOrder) -> Result<Examined, Recordin
     }
     notes.extend(collector.answers.note());
     notes.extend(pairs::note_of_types(&operations));
-    Ok(Examined { operations, notes, is_out_of_order })
+    Ok(StreamPart { operations, notes, is_out_of_order })
 }

@@ -32,7 +32,7 @@ const MARKERS: &[&str] = &[
 /// Functions that need a value to store.
 const STORING: &[&str] = &["write", "put", "append", "add", "enqueue", "push", "insert", "send"];
 
-/// Most keys, and most numbers, whose first spelling is kept. A table of events may have no end.
+/// Maximum number of keys, and of numbers, whose first spelling is kept. A table of events may be endless.
 const KEPT_MAX: usize = 1 << 18;
 
 /// Whether a cell may stand for a missing value.

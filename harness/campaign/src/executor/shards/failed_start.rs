@@ -1,5 +1,5 @@
-//! The trace of a shard that ended with an error. Without it, `merge` could not know that a search was
-//! planned if none of the search's shards started.
+//! Records that a shard ended with an error. Without this record, `merge` could not know that a search was planned if
+//! none of the search's shards started.
 
 use std::path::{Path, PathBuf};
 

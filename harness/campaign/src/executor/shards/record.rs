@@ -36,8 +36,7 @@ pub struct ShardRecord {
     pub(super) id: u64,
     /// The versions of the harness and of the system.
     pub version: String,
-    /// An adapter file of the work of all shards together. Shards belong to one campaign only if
-    /// their plans are equal.
+    /// A description of the work of all shards together. Shards belong to one campaign only if their plans are equal.
     pub(super) plan: String,
     /// The folder in which the shard was executed. The commands in its results contain this path.
     pub(super) folder: PathBuf,

@@ -21,7 +21,7 @@ use runner::run::spec::SpareClients;
 use runner::run::{RunSpec, World, combined};
 use runner::scenario::{self, Setting, Step, with_steps_before};
 
-/// The fault-free time that a packed run has around its steps.
+/// The fault-free time around the steps of a compacted run; see [`FailingPlan::packed`].
 struct Padding {
     /// Maximum time before the first step.
     before: Duration,
@@ -51,11 +51,11 @@ const SCENARIO_PADDING: Padding =
 const TIME_SHARE_MAX: f64 = 0.75;
 /// A run with at most this number of steps is cheap enough for extra candidates.
 const FEW_STEPS: usize = 4;
-/// Maximum number of shortlisted candidates that stay in the world of the failed run.
+/// Maximum number of shortlisted candidates that keep the execution mode (real or simulated) of the failed run.
 const SHORTLIST_MAX: usize = 24;
 /// Maximum number of shortlisted candidates of a real run that are also tried in a simulation.
 const SIMULATED_MAX: usize = 5;
-/// Operations per second of a real run that is moved to a simulation, where operations cost more.
+/// Operations per second for a real run that is converted to a simulated run, where operations cost more.
 const SIMULATED_RATE: f64 = 40.0;
 /// Minimum operations per second of a shrunk scenario. A lower rate observes too little.
 const RATE_MIN: f64 = 20.0;
@@ -64,7 +64,7 @@ const FAULT_LENGTH_MIN: Duration = seconds(1);
 /// Minimum time limit of a shrunk scenario, so that the clients get enough operations done.
 const TIME_LIMIT_MIN: Duration = seconds(8);
 
-/// What is known about a failure that suggests which candidates to try first.
+/// Facts about a failure that suggest which candidates to try first.
 #[derive(Debug, Default)]
 pub(super) struct FailureHints {
     /// When the first operation that shows the failure began, on the time scale of [`Step::at`].

@@ -10,7 +10,7 @@ use workloads::checker::Verdict;
 pub(super) struct RunOutcome<'a> {
     pub(super) results: &'a Results,
     pub(super) faults: &'a [FaultRecord],
-    /// None for a run of an earlier release.
+    /// `None` for a run of an earlier release, which stored no metrics.
     pub(super) metrics: Option<Metrics>,
 }
 

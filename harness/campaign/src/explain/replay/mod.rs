@@ -18,7 +18,7 @@ use report::recorded_run;
 use runner::failure::FaultEffects;
 use runner::run::detection::evidence;
 use runner::run::records::recorded_images;
-use runner::run::simulation::repetition::{self, Maker};
+use runner::run::simulation::repetition::{self, HarnessBuild};
 
 use self::differences::{RunOutcome, differences};
 use super::rerun::{self, RerunOptions};
@@ -118,7 +118,7 @@ pub fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> anyhow::Re
             let repetition = repetition::compare(&spec.run, folder)?;
             show(&format!("{}\n", repetition.lines.join("\n")));
             tally.extend(
-                (!repetition.has_same_history && maker == Maker::This)
+                (!repetition.has_same_history && maker == HarnessBuild::This)
                     .then_some(Exit::HarnessFailure),
             );
         }
@@ -134,7 +134,7 @@ pub fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> anyhow::Re
     Ok(tally)
 }
 
-/// Counts the repetitions that ended like the original run. An undecided one is like no other.
+/// Describes how many repetitions ended like the original run. An inconclusive run never counts as a match.
 fn reproduction(original: &OracleAnswer, repetitions: &[OracleAnswer]) -> String {
     let is_undecided = |answer: &&OracleAnswer| matches!(answer, OracleAnswer::NotReached(_));
     let is_same = |answer: &&OracleAnswer| *answer == original && !is_undecided(answer);

@@ -276,7 +276,7 @@ struct Forecast<'a> {
 }
 
 impl Forecast<'_> {
-    /// The untested candidates that shrinking would try next if none of them fails, with their adapter files.
+    /// The untested candidates that shrinking would try next if none of them fails, with their descriptions.
     fn upcoming_candidates(
         answers: &HashMap<String, bool>,
         start: &RunSpec,
@@ -325,7 +325,7 @@ fn key(candidate: &RunSpec) -> String {
 mod tests {
     use super::*;
 
-    /// Fails if it has the steps at 20 s and at 70 s. Notes the candidates, each once.
+    /// A test that fails if a candidate has the steps at 20 s and at 70 s. Records each candidate once.
     struct TwoSteps(Vec<RunSpec>);
 
     impl CandidateTest for TwoSteps {

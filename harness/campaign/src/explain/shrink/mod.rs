@@ -140,8 +140,7 @@ impl ShrinkSpec {
 #[derive(Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Shrunk {
-    /// The exit code of the command line: 0 if the result has failed again, and a candidate was
-    /// decided.
+    /// The exit code of `shrink`: 0 if the result has failed again, and at least one candidate was decided.
     pub exit_code: i32,
     /// The file of the smallest scenario, for [`RunSpec::from_scenario`].
     pub scenario: PathBuf,

@@ -7,11 +7,11 @@ use report::trace::{Row, RowKind};
 use report::words::moment;
 use tracer::events::{Event, Observed};
 
-/// Most files that are named.
+/// Maximum number of lost files to list.
 const FILES_MAX: usize = 8;
 
-/// The losses before a violation at this time. Files that a node has named in its failure come first,
-/// and then the latest.
+/// A row for each file that lost data before the time `violation`. Files that a node named in its failure come first,
+/// and then the latest losses.
 pub(super) fn losses(run: &RecordedRun, observed: &Observed, violation: Option<u64>) -> Vec<Row> {
     let began = |file: &LostFile| {
         let fault = run.faults.iter().find(|fault| fault.index == file.fault)?;

@@ -25,15 +25,15 @@ use runner::run::spec::observation::Observation;
 use runner::scenario::triggered_at;
 use tracer::events::{Observed, PACKETS};
 
-use self::panels::WithoutLast;
+use self::panels::ReplayWithoutLastFault;
 pub use self::panels::row;
 pub(crate) use self::panels::{Moment, NO_RETURN, call_row, function_names};
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::FolderLock;
 use crate::executor::pool::{ChildRun, Pool, Request};
 
-/// Replays a simulated run, and adds its trace to its report. `asked` are further moments to draw. None if
-/// the user stopped the command.
+/// Replays a simulated run, and adds its trace to its report. `asked` are further moments to draw. `None` if the user
+/// stopped the command.
 pub fn trace(runs: &ChildRuns, folder: &Path, asked: &[Duration]) -> anyhow::Result<Option<Trace>> {
     let contrast = Trace::read(folder).and_then(|earlier| earlier.contrast);
     let asked =
@@ -46,8 +46,8 @@ pub fn trace(runs: &ChildRuns, folder: &Path, asked: &[Duration]) -> anyhow::Res
     Ok(trace)
 }
 
-/// Replays the run in this folder, and leaves its packets there. `moments` are drawn beside those of
-/// its faults and its violation. None if the user stopped the command.
+/// Replays the run in this folder, and saves its packets there. `moments` are drawn in addition to those of its faults
+/// and its violation. `None` if the user stopped the command.
 pub(crate) fn gather(
     runs: &ChildRuns,
     folder: &Path,
@@ -84,7 +84,7 @@ pub(crate) fn gather(
         let without = replays.get(1).and_then(|replay| {
             let outcome = replay.evidence_of_history(FaultEffects::Optional);
             let (_, observed) = records(replay).ok()?;
-            Some(WithoutLast { outcome: outcome.to_string(), observed })
+            Some(ReplayWithoutLastFault { outcome: outcome.to_string(), observed })
         });
         Ok(panels::trace(&run, &results, &observed, without.as_ref(), moments))
     });
@@ -97,7 +97,7 @@ fn records(replay: &ChildRun) -> anyhow::Result<(&Path, Observed)> {
     Ok((folder, observation::observed(folder)?))
 }
 
-/// The run without the step at an event that began last; none if no such step began.
+/// The run's options without the last event-triggered step that fired. `None` if no such step fired.
 fn without_last_triggered(spec: &RunSpec, run: &RecordedRun) -> Option<RunSpec> {
     let triggered = |position| Some((triggered_at(&spec.steps, position, &run.faults)?, position));
     let (_, position) = (0..spec.steps.len()).filter_map(triggered).max()?;
@@ -106,7 +106,7 @@ fn without_last_triggered(spec: &RunSpec, run: &RecordedRun) -> Option<RunSpec> 
     Some(without)
 }
 
-/// Writes the trace into the folder of its run, and the report with it.
+/// Writes the trace into the folder of its run, and rewrites the run's report to include it.
 pub(crate) fn publish(folder: &Path, trace: &Trace) -> anyhow::Result<()> {
     files::write_json(&claim(folder.join(trace::FILE))?, trace)?;
     let run = RecordedRun::read(folder)?;

@@ -16,7 +16,7 @@ use workloads::checker::CounterexampleOperation;
 
 use super::losses::losses;
 
-/// A time of the run, and its meaning.
+/// A point in time in the run, with a label that says what happened then.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Moment {
     pub time: u64,
@@ -24,29 +24,29 @@ pub(crate) struct Moment {
 }
 
 /// The replay of a run without its last triggered fault.
-pub(super) struct WithoutLast {
+pub(super) struct ReplayWithoutLastFault {
     pub(super) outcome: String,
     pub(super) observed: Observed,
 }
 
 /// Limits the rows that are shown around a time.
 struct Window {
-    /// Most rows.
+    /// Maximum number of rows.
     count: usize,
-    /// Their greatest distance from that time, in nanoseconds.
+    /// Maximum distance of a row from that time, in nanoseconds.
     distance: u64,
 }
 
 pub(crate) const NO_RETURN: &str = "The last moment at which the violation could be avoided";
-/// The log lines, operations on files and messages in a panel.
+/// Limits for the log lines in a panel, and (below) for its file operations and its messages.
 const LOGS: Window = Window { count: 14, distance: 3_000_000_000 };
 const FILES: Window = Window { count: 14, distance: 1_000_000_000 };
 const MESSAGES: Window = Window { count: 16, distance: 1_000_000_000 };
-/// Moments that are closer together share a panel.
+/// Moments that are closer together than this share a panel, in nanoseconds.
 const SAME_MOMENT: u64 = 5_000_000;
-/// Number of the last faults that get a panel.
+/// Number of faults, counted from the last one, that get a panel.
 const FAULT_PANELS: usize = 2;
-/// A node's operations on files before and after a triggered fault.
+/// Limits for the file operations of a node that are shown before and after an event-triggered fault.
 const AROUND_TRIGGER: Window = Window { count: 6, distance: 500_000_000 };
 /// Words in the names of the modules of logging libraries.
 const LOGGERS: [&str; 10] = [
@@ -120,7 +120,7 @@ fn message_row(message: &Message) -> Option<Row> {
     })
 }
 
-/// The event at which this fault began, if it began at one.
+/// The event that triggered this fault, if an event did.
 fn triggering_event<'a>(fault: &FaultRecord, observed: &'a Observed) -> Option<&'a Event> {
     let began = fault.installed_time.filter(|_| fault.parameters.get(EVENT).is_some())?;
     observed.events.iter().rfind(|event| event.is_struck && event.time <= began.cast_signed())
@@ -157,7 +157,7 @@ fn operation_rows(operation: &CounterexampleOperation) -> impl Iterator<Item = R
     [row(operation.invoke_time, 0, node, "begins")].into_iter().chain(answer)
 }
 
-/// The moment at which the violation showed, if the run tells it.
+/// The moment at which the violation became visible, if the run's files show it.
 fn violation(run: &RecordedRun, results: &Results, observed: &Observed) -> Option<Moment> {
     if let Some((_, end)) = CounterexampleOperation::span(results.earliest_counterexample()) {
         return Some(Moment { time: end, title: "The end of the counterexample" });
@@ -219,7 +219,7 @@ fn triggered_faults(
     run: &RecordedRun,
     observed: &Observed,
     events: &[Row],
-    without: Option<&WithoutLast>,
+    without: Option<&ReplayWithoutLastFault>,
 ) -> Vec<Strike> {
     let of_node = |rows: &[Row], fault: &Row, is_later: bool| {
         let fits = |row: &&Row| {
@@ -234,7 +234,9 @@ fn triggered_faults(
         .map(|fault| Strike { before: of_node(events, &fault, false), fault, without: None })
         .collect();
     triggered.sort_by_key(|triggered| triggered.fault.time);
-    if let Some((last, WithoutLast { outcome, observed })) = triggered.last_mut().zip(without) {
+    if let Some((last, ReplayWithoutLastFault { outcome, observed })) =
+        triggered.last_mut().zip(without)
+    {
         let rows: Vec<_> = observed.events.iter().filter_map(row).collect();
         last.without = Some((outcome.clone(), of_node(&rows, &last.fault, true)));
     }
@@ -253,7 +255,7 @@ pub(super) fn trace(
     run: &RecordedRun,
     results: &Results,
     observed: &Observed,
-    without: Option<&WithoutLast>,
+    without: Option<&ReplayWithoutLastFault>,
     asked: &[Moment],
 ) -> Trace {
     let events: Vec<_> = observed.events.iter().filter_map(row).collect();

@@ -1,19 +1,19 @@
 //! Narrows down the moment at which a violation becomes certain. Times are nanoseconds.
 
-/// Width of the result. The clients' timers are not more precise.
+/// The bisection stops at an interval of this width. The clients' timers are not more precise.
 pub(super) const PRECISION: u64 = 2_000_000;
 
 /// The moments between which the violation became certain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Bounds {
-    /// The last moment with a valid future; none if not even the start has one.
+    /// The last moment from which a branch was valid. `None` if even the branches from the start failed.
     pub(super) avoidable: Option<u64>,
-    /// The first moment whose futures were all invalid; none if no such moment was tried.
+    /// The first moment from which all branches were invalid. `None` if no such moment was tried.
     pub(super) certain: Option<u64>,
 }
 
-/// Bisects the time up to `end`, after the moments `first`. `is_avoidable` returns none to end the
-/// search with the bounds so far, of which there are none before its first answer.
+/// Tries the moments `first`, and then bisects the time up to `end`. If `is_avoidable` returns `None`, the search ends
+/// with the bounds so far, or with `None` if there are no bounds yet.
 pub(super) fn bisect(
     first: &[u64],
     end: u64,

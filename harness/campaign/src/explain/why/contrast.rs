@@ -1,4 +1,4 @@
-//! Finds the functions and log lines that set the failing futures apart from the good ones. Pure.
+//! Finds the functions and log lines that distinguish the failing branches of a run from the passing ones. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,27 +7,31 @@ use tracer::events::{Kind, Observed, pattern};
 
 use crate::explain::trace::{call_row, row};
 
-/// Most functions, and most log lines, in each list.
+/// Maximum number of functions, and of log lines, in each list.
 const SHOWN: usize = 10;
 
-/// The functions and log lines of a future after its moment. Each has its node and its pattern as key.
-pub(super) type Traits = BTreeMap<(u16, String), Row>;
+/// The function calls and log lines of a branch after its branching point, by node and pattern.
+pub(super) type BranchEvents = BTreeMap<(u16, String), Row>;
 
-/// The traits of a future from this time on. `names` has the functions that matter.
-pub(super) fn traits(observed: &Observed, names: &BTreeMap<u64, String>, from: u64) -> Traits {
+/// The calls and log lines of a branch from the time `from` on. `names` has the functions that matter.
+pub(super) fn traits(
+    observed: &Observed,
+    names: &BTreeMap<u64, String>,
+    from: u64,
+) -> BranchEvents {
     let calls = observed.calls.iter().filter_map(|call| call_row(call, names));
     let calls = calls.map(|row| (row.text.clone(), row));
     let lines = observed.events.iter().filter(|event| event.kind == Kind::Log);
     let lines = lines.filter_map(|event| Some((pattern(&event.name), row(event)?)));
-    let mut traits = Traits::new();
+    let mut traits = BranchEvents::new();
     for (key, row) in calls.chain(lines).filter(|(_, row)| row.time >= from) {
         traits.entry((row.node, key)).or_insert(row);
     }
     traits
 }
 
-/// Compares the futures of a moment.
-pub(super) fn contrast(moment: u64, failing: &[Traits], good: &[Traits]) -> Contrast {
+/// Compares the failing and the passing branches at `moment`.
+pub(super) fn contrast(moment: u64, failing: &[BranchEvents], good: &[BranchEvents]) -> Contrast {
     Contrast {
         moment,
         failing: failing.len(),
@@ -37,8 +41,8 @@ pub(super) fn contrast(moment: u64, failing: &[Traits], good: &[Traits]) -> Cont
     }
 }
 
-/// The earliest traits that all of these futures have, and none of the others.
-fn only(these: &[Traits], others: &[Traits]) -> Vec<Row> {
+/// The earliest calls and log lines that all of `these` branches have, and none of the `others`.
+fn only(these: &[BranchEvents], others: &[BranchEvents]) -> Vec<Row> {
     let is_telling = |key| {
         these.iter().all(|future| future.contains_key(key))
             && !others.iter().any(|future| future.contains_key(key))
@@ -47,7 +51,7 @@ fn only(these: &[Traits], others: &[Traits]) -> Vec<Row> {
         these.first().into_iter().flatten().filter(|(key, _)| is_telling(key)).collect();
     // Futures often differ only in the node that leads or is hit.
     let elsewhere: BTreeSet<_> =
-        others.iter().flat_map(Traits::keys).map(|(_, text)| text).collect();
+        others.iter().flat_map(BranchEvents::keys).map(|(_, text)| text).collect();
     if telling.iter().any(|((_, text), _)| !elsewhere.contains(text)) {
         telling.retain(|((_, text), _)| !elsewhere.contains(text));
     }
@@ -65,7 +69,7 @@ fn only(these: &[Traits], others: &[Traits]) -> Vec<Row> {
 mod tests {
     use super::*;
 
-    fn future(names: &str) -> Traits {
+    fn future(names: &str) -> BranchEvents {
         let call = |(time, name): (u64, char)| {
             let text = name.to_string();
             ((1, text.clone()), Row { time, node: 1, kind: RowKind::Call, text, stack: Vec::new() })

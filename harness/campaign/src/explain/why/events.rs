@@ -8,9 +8,9 @@ use workloads::checker::Verdict;
 
 use super::bisect::{Bounds, PRECISION};
 
-/// Time for which a decision can be ahead of its record, in nanoseconds.
+/// Maximum time by which a decision may precede its record, in nanoseconds.
 const SLACK: u64 = 5_000_000;
-/// Time before and after the moment from which log lines are shown, and their largest number.
+/// Log lines are shown from this long before and after the moment, in nanoseconds. Below: their maximum number.
 const LOGS_AROUND: u64 = 100_000_000;
 const LOGS_MAX: usize = 8;
 
@@ -28,7 +28,7 @@ struct Event {
     text: String,
 }
 
-/// The result in a sentence, and the events around it.
+/// Returns a sentence that says when the violation became certain, and the events around that moment.
 pub(super) fn explain(
     run: &RecordedRun,
     results: &Results,
@@ -71,7 +71,7 @@ pub(super) fn explain(
     text
 }
 
-/// Describes a moment of which the run has no record, such as the end of a timeout.
+/// Describes a moment at which the run recorded no event, such as the expiry of a timeout.
 fn without_event(run: &RecordedRun, time: u64) -> String {
     let in_force = run.faults.iter().filter(|fault| fault.healed_time.is_none_or(|end| end > time));
     let lasted = in_force.filter_map(|fault| {
@@ -84,7 +84,7 @@ fn without_event(run: &RecordedRun, time: u64) -> String {
     }
 }
 
-/// The starts and ends of the faults between two times, and of the last one before.
+/// The starts and ends of the faults between two times, and of the last fault before `from`.
 fn faults(run: &RecordedRun, from: u64, to: u64) -> Vec<Event> {
     let ends = run.faults.iter().filter_map(|fault| fault.healed_time);
     let since = ends.filter(|&end| end <= from).max().unwrap_or(from);

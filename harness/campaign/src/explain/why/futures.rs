@@ -1,4 +1,4 @@
-//! Makes the futures of a run: repetitions up to a moment, which then go on without faults.
+//! Runs the branches ("futures") of a run: each repeats the run up to a moment, and then goes on without faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -23,14 +23,14 @@ use crate::executor::pool::{ChildRun, Pool, Request};
 use crate::explain::oracle::{Oracle, OracleAnswer};
 use crate::explain::{Verbosity, trace};
 
-/// One future of a moment.
+/// A branch: a run that repeats the original up to one moment, and then goes on without faults.
 struct Future {
     spec: RunSpec,
     out: PathBuf,
 }
 
 impl Future {
-    /// Its request, with its folder as the tag.
+    /// The request that runs this branch, tagged with the branch's folder.
     fn request(self) -> io::Result<(PathBuf, Request)> {
         own_files::clear(&self.out).map_err(io::Error::other)?;
         let request = Request::new(self.spec, &self.out);
@@ -38,28 +38,28 @@ impl Future {
     }
 }
 
-/// Makes the futures of a run.
-pub(super) struct Futures<'a> {
+/// Runs the branches of a failed run.
+pub(super) struct BranchRunner<'a> {
     /// The folder of the run.
     pub(super) folder: &'a Path,
-    /// The run, from its scenario.
+    /// The options of the original run, read from its scenario.
     pub(super) spec: RunSpec,
     pub(super) progress: Verbosity,
-    /// Number of futures of a moment.
+    /// Number of branches to run from each moment.
     pub(super) count: u32,
-    /// Each run has its folder as its tag.
+    /// The running branches, each tagged with its folder.
     pub(super) pool: Pool<'a, PathBuf>,
     pub(super) original: &'a RecordedRun,
     pub(super) oracle: &'a Oracle,
     /// The moments that are tried first, the latest first.
     pub(super) first_moments: Vec<u64>,
     pub(super) deadline: Instant,
-    /// The folder of the latest future that avoided the violation.
+    /// The folder of the latest branch that avoided the violation.
     pub(super) avoided: Option<PathBuf>,
 }
 
-impl Futures<'_> {
-    /// Bisects the run. None if the futures of its first moments gave no answer.
+impl BranchRunner<'_> {
+    /// Bisects the run. `None` if the branches from `first_moments` gave no answer.
     pub(super) fn search(&mut self) -> anyhow::Result<Option<Bounds>> {
         let began = self.original.facts.began_at.context("the run has no start time")?;
         let mut answers = BTreeMap::new();
@@ -87,8 +87,8 @@ impl Futures<'_> {
         }
     }
 
-    /// Compares the good futures of one moment with the failing ones of the next. Functions that the
-    /// start of the cluster calls are left out, because every restart calls them. None if a side has no future.
+    /// Compares the passing branches of one moment with the failing branches of the next. Functions called during the
+    /// start of the cluster are left out, because every restart calls them. `None` if a side has no branch.
     pub(super) fn contrast(
         &mut self,
         avoidable: u64,
@@ -133,7 +133,7 @@ impl Futures<'_> {
             .then(|| contrast::contrast(avoidable, &failing, &good)))
     }
 
-    /// All futures of these moments.
+    /// All branches from these moments.
     fn futures(&self, began: u64, moments: &[u64]) -> Vec<Future> {
         let future = |at: u64, number: u32| {
             let seed = stream(self.original.info.seed, &format!("future {number}"));
@@ -146,8 +146,8 @@ impl Futures<'_> {
         moments.iter().flat_map(futures).collect()
     }
 
-    /// Whether a future of this moment avoids the violation; none if the search must end. Its
-    /// futures are the next runs of the pool, and then of `requests`.
+    /// Whether any branch from this moment avoids the violation; `None` if the search must end. The moment's branches
+    /// must be the next runs in the pool, followed by those in `requests`.
     fn is_avoidable(
         &mut self,
         at: u64,
@@ -194,7 +194,7 @@ impl Futures<'_> {
         Ok(is_avoidable)
     }
 
-    /// The outcome of a future. Fails if the future does not repeat the run up to its moment.
+    /// The outcome of a branch. Fails if the branch does not repeat the original run up to its branching point.
     fn outcome(&self, at: u64, run: &ChildRun) -> anyhow::Result<OracleAnswer> {
         let folder = run.folder_with_results()?;
         let past = self.original.events.partition_point(|event| event.time < at);
@@ -210,8 +210,7 @@ impl Futures<'_> {
     }
 }
 
-/// Whether the futures of a moment show that the failure could be avoided. None if
-/// they show neither that nor the opposite.
+/// Whether the failure was avoidable: true if a branch passed, false if all had the failure, and otherwise `None`.
 fn avoidability(futures: &[OracleAnswer]) -> Option<bool> {
     if futures.contains(&OracleAnswer::Passed) {
         return Some(true);

@@ -40,7 +40,7 @@ use runner::usage::{BadUsage, duration, with_defaults};
 use serde::{Deserialize, Serialize};
 
 use self::bisect::Bounds;
-use self::futures::Futures;
+use self::futures::BranchRunner;
 use super::Verbosity;
 use super::rerun::{self, Rerun, RerunOptions};
 use super::trace::{self, Moment, NO_RETURN};
@@ -50,9 +50,9 @@ use crate::executor::pool::{Pool, Request};
 use crate::explain::oracle::Oracle;
 use crate::grouping;
 
-/// The folder with all futures, in that of the run.
+/// The subfolder of the run that holds all branches.
 const FOLDER: &str = "why";
-/// Most characters of a function or a log line.
+/// Maximum length of a function name or a log line, in characters.
 const LINE_MAX: usize = 200;
 
 /// The specification of a search for the moment of no return: the options of `why`.
@@ -83,13 +83,13 @@ impl WhySpec {
 #[derive(Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Explained {
-    /// The exit code of the command line: 0 if a moment was found whose futures all have the violation.
+    /// The exit code of `why`: 0 if a moment was found from which all branches have the violation.
     pub exit_code: i32,
-    /// The last moment with a valid future; none if not even the start has one.
+    /// The last moment from which a branch was valid. `None` if even the branches from the start failed.
     pub avoidable: Option<Duration>,
-    /// The first moment whose futures were all invalid; none if no such moment was found.
+    /// The first moment from which all branches were invalid. `None` if no such moment was found.
     pub certain: Option<Duration>,
-    /// The report, if it has got diagrams of these moments.
+    /// The path of the run's report, if diagrams of these moments were added to it.
     pub report: Option<PathBuf>,
     /// The lines that the command line prints.
     pub summary: String,
@@ -114,7 +114,7 @@ impl Explained {
     }
 }
 
-/// Finds the moment, and writes the events around it to `why.txt`.
+/// Finds the moment at which the violation became certain, and writes the events around it to `why.txt`.
 pub fn why(runs: &ChildRuns, spec: &WhySpec, progress: Verbosity) -> anyhow::Result<Explained> {
     let deadline = Instant::now() + spec.budget;
     let rerun = spec.rerun.open(&spec.run)?;
@@ -147,7 +147,7 @@ pub fn why(runs: &ChildRuns, spec: &WhySpec, progress: Verbosity) -> anyhow::Res
     let unchanged = rerun::unchanged(&folder)?;
     repetition::warn_of_changes(&folder, unchanged.adapter.as_deref());
 
-    let mut futures = Futures {
+    let mut futures = BranchRunner {
         folder: &folder,
         spec: unchanged,
         progress,
@@ -189,8 +189,8 @@ pub fn why(runs: &ChildRuns, spec: &WhySpec, progress: Verbosity) -> anyhow::Res
     Ok(Explained::new(runs, Some(bounds), report, format!("\n{text}")))
 }
 
-/// The folder of the run whose futures are made; none if the user stopped the command. The adapter is
-/// an input of the world, so the futures of another one need a run of their own to repeat.
+/// The folder of the run to branch from; `None` if the user stopped the command. The adapter file is an input of the
+/// simulation, so with `--adapter` the branches need a new base run to repeat.
 fn run_to_explain(
     runs: &ChildRuns,
     run: &Path,

@@ -1,4 +1,4 @@
-//! Episodes that need no knowledge of the system's code.
+//! Generates unguided episodes: random faults that need no knowledge of the system's code.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,29 +13,29 @@ use tracer::triggers::{Effect, Scope, Trigger};
 
 use super::catch_up;
 use super::episode::{Cluster, Episode, MOMENT, for_power_loss, millis, step};
-use super::faults::{COMMAND, Choice, Menu, OUTAGES, SNAPSHOT};
+use super::faults::{COMMAND, Choice, FaultPool, OUTAGES, SNAPSHOT};
 use crate::search::measured::FAILOVER_MIN;
 
-/// Most faults of an episode.
+/// Maximum number of faults in an episode.
 const FAULTS_MAX: usize = 3;
 const CRASHES: [&str; 2] = ["kill", "power-loss"];
-/// Commands that are repeated until they succeed, so that no other fault prevents them.
+/// Admin commands that are retried until they succeed, so that no other fault can prevent them.
 const REPEATED: [&str; 3] = ["transfer", SNAPSHOT, COMMAND];
-/// The kinds of event that every system has, and the latest of them at which a fault begins.
+/// The kinds of event that every system has. Below: a fault waits for at most this many of them.
 const EVENTS: [Kind; 4] = [Kind::Sync, Kind::Sync, Kind::Message, Kind::Answer];
 const EVENTS_MAX: u64 = 3;
-/// A short crash at an event comes so many times, because chance decides what it tears.
+/// A short event-triggered crash is repeated this many times, because chance decides which writes it tears.
 const VOLLEY: u32 = 4;
 
-/// A variant of a kind of fault.
+/// A randomly chosen fault: its kind and its variant.
 struct Drawn {
     kind: &'static str,
     fault: Arc<dyn Fault>,
 }
 
-/// One to three overlapping faults; none if the menu is empty. With `may_wait` some begin at events.
+/// Generates one to three overlapping faults; `None` if the menu is empty. With `may_wait`, some wait for events.
 pub(super) fn draw(
-    menu: &mut Menu,
+    menu: &mut FaultPool,
     cluster: &Cluster<'_>,
     may_wait: bool,
     rng: &mut ChaCha8Rng,
@@ -86,14 +86,14 @@ pub(super) fn draw(
     (!episode.steps.is_empty()).then_some(episode)
 }
 
-/// Nothing happens while the only node is down, so only the moment of its crash matters.
+/// Whether this fault crashes a single-node cluster. Nothing happens while it is down, so only the timing matters.
 fn is_lone_crash(kind: &str, cluster: &Cluster<'_>) -> bool {
     cluster.shape.nodes == 1 && CRASHES.contains(&kind)
 }
 
-/// One fault that no other fault can prevent, and that is strong if the menu has such a fault.
+/// An episode with a single fault, which no other fault can prevent. Prefers a strong fault from the menu.
 pub(super) fn single(
-    menu: &mut Menu,
+    menu: &mut FaultPool,
     cluster: &Cluster<'_>,
     rng: &mut ChaCha8Rng,
 ) -> Option<Episode> {
@@ -107,7 +107,7 @@ pub(super) fn single(
     )))
 }
 
-/// Half of the faults that can aim at the leader do so.
+/// Picks a variant of `choice`. A fault that can target the leader does so half of the time.
 fn variant(choice: &Choice, cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Option<Drawn> {
     let kind = match choice {
         Choice::Plain(kind) | Choice::Staged(kind) => *kind,
@@ -128,8 +128,8 @@ fn variant(choice: &Choice, cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Opti
     Some(Drawn { kind, fault: fault.clone() })
 }
 
-/// A time during the earlier faults, or right after them if they would prevent this fault. None if it
-/// needs a cluster that has recovered from them.
+/// Picks a start time during the earlier faults, or right after them if they would prevent this fault. `None` if this
+/// fault needs a cluster that has recovered from them.
 fn start(
     drawn: &Drawn,
     earlier: &[Drawn],
@@ -157,8 +157,8 @@ fn start(
     Some(head_start + millis(rng, 0..=span.as_millis() as u64))
 }
 
-/// An outage ends before, around or after a failover. Crashes and commands are often over at once.
-/// A fault that does not aim at the leader seldom causes a failover, so it mostly does not wait for it.
+/// Picks the length of a fault. An outage ends before, around or after a failover. Crashes and commands are often very
+/// short. A fault that does not target the leader seldom causes a failover, so it usually ends before one.
 fn length(Drawn { kind, fault }: &Drawn, cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Duration {
     let awaits_failover = fault.variant().contains("leader") || rng.random_ratio(1, 4);
     let failover = if awaits_failover { cluster.failover } else { FAILOVER_MIN }.as_millis() as u64;
@@ -179,7 +179,7 @@ fn length(Drawn { kind, fault }: &Drawn, cluster: &Cluster<'_>, rng: &mut ChaCha
     }
 }
 
-/// A crash or a pause like this one, which begins at one of the next syncs or messages.
+/// A crash or a pause like `timed`, but triggered by one of the next syncs or messages.
 fn at_next_event(timed: &Step, cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Option<Step> {
     let is_alone = cluster.shape.nodes == 1;
     let kind = *EVENTS.choose(rng)?;
@@ -204,8 +204,7 @@ fn at_next_event(timed: &Step, cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> O
     cluster.step_at_event(effect, &trigger, timed.at, timed.length)
 }
 
-/// One fault of the leader that outlasts the timeouts of a system; none if the cluster can have no
-/// such fault.
+/// An episode with one leader fault that outlasts the system's timeouts. `None` if the cluster allows no such fault.
 pub(super) fn outage(
     length: Duration,
     cluster: &Cluster<'_>,

@@ -16,12 +16,12 @@ use tracer::triggers::{Effect, Trigger, Whose};
 use super::episode::{Cluster, Episode, MOMENT, step};
 use super::faults::{COMMAND, SNAPSHOT};
 
-/// Time for the snapshots of the other nodes. An installation takes about as long.
+/// The time allowed for the other nodes to take snapshots. Installing a snapshot takes about as long.
 const COMPACTION: Duration = Duration::from_millis(1_500);
-/// The installation of a snapshot takes about so many syncs.
+/// Installing a snapshot takes about this many syncs.
 const SYNCS: u64 = 5;
 
-/// Only under a partition does the node keep its clients, so that stands twice.
+/// The faults that can make a node fall behind. Partition is listed twice: only then does the node keep its clients.
 fn outages(cluster: &Cluster<'_>) -> Vec<&'static str> {
     ["partition", "partition", "pause", "kill"]
         .into_iter()
@@ -33,7 +33,8 @@ pub(super) fn is_possible(cluster: &Cluster<'_>) -> bool {
     cluster.shape.nodes >= 3 && !outages(cluster).is_empty()
 }
 
-/// A plain episode has the mildest outage and no crash, so that windows can add any fault to it.
+/// Generates the episode. With `is_plain` it has the mildest outage and no crash, so that any targeted fault can be
+/// added.
 pub(super) fn draw(cluster: &Cluster<'_>, is_plain: bool, rng: &mut ChaCha8Rng) -> Option<Episode> {
     let kinds = outages(cluster);
     let kind = *if is_plain { kinds.first() } else { kinds.choose(rng) }

@@ -14,24 +14,24 @@ use tracer::events::Kind;
 use tracer::triggers::{Effect, Scope, Trigger};
 
 use super::faults::{COMMAND, Choice};
-use super::{Attempt, Outline};
+use super::{Attempt, ScheduleInputs};
 use crate::search::measured::FAILOVER_MIN;
 use crate::search::sites::Sites;
 use crate::search::switches::Switches;
 
-/// A step that would be shorter hardly acts.
+/// Minimum length of a step. A shorter step has hardly any effect.
 const STEP_MIN: Duration = Duration::from_millis(100);
 
 /// The length of a short crash, and the gap between two faults that follow each other closely.
 pub(super) const MOMENT: Duration = Duration::from_millis(300);
-/// The most by which the crash of a leader comes before the end of an episode, in milliseconds.
+/// Maximum time between the crash of a leader and the end of its episode, in milliseconds.
 const LEADER_EARLIER_MAX: u64 = 900;
 
-/// Faults that overlap or follow each other closely. Times count from its start.
+/// A group of faults that overlap or follow each other closely. Times count from the start of the episode.
 #[derive(Debug, Default)]
 pub(super) struct Episode {
     pub(super) steps: Vec<Step>,
-    /// The time by which its events have probably come, and its faults are healed.
+    /// The time by which the awaited events have probably occurred, and all faults are healed.
     pub(super) length: Duration,
     pub(super) attempts: Vec<Attempt>,
     pub(super) is_catch_up: bool,
@@ -43,13 +43,13 @@ impl Episode {
         Episode { length: step.end(), steps: vec![step], ..Episode::default() }
     }
 
-    /// Adds a step that is expected to begin at `start`, which is later than its `at` if it waits.
+    /// Adds a step that is expected to begin at `start`, which is later than its `at` if it waits for an event.
     pub(super) fn add(&mut self, step: Step, start: Duration) {
         self.length = self.length.max(start.max(step.at) + step.length);
         self.steps.push(step);
     }
 
-    /// Adds a short crash of the leader or of all nodes, around the time at which its faults heal.
+    /// Adds a short crash of the leader or of all nodes, around the time at which the episode's faults heal.
     pub(super) fn end_with_crash(&mut self, cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) {
         let Some(kind) = cluster.crash_of_all(rng) else { return };
         let (variant, at) = match rng.random_bool(0.6) {
@@ -59,15 +59,14 @@ impl Episode {
         self.add(step(at, MOMENT, kind, variant), at);
     }
 
-    /// Shortens it to this time.
+    /// Shortens the episode to at most `time`.
     pub(super) fn within(mut self, time: Duration) -> Episode {
         self.length = self.length.min(time);
         self.each_step(|step| step.length = step.length.min(time.saturating_sub(step.at)));
         self
     }
 
-    /// Sorts its steps, and leaves out those that hardly act or that a run would refuse beside the
-    /// earlier ones.
+    /// Sorts the steps, and drops those that have hardly any effect or that conflict with earlier steps.
     pub(super) fn possible_in(mut self, cluster: &Cluster<'_>) -> Episode {
         let setting = Setting { cluster: cluster.shape, time_limit: Duration::MAX, seed: 0 };
         let is_left_out = |step: &Step| {
@@ -95,12 +94,12 @@ impl Episode {
     }
 }
 
-/// The cluster of a run, with the faults that it may get.
+/// The cluster of a run, and the faults that may be injected into it.
 pub(super) struct Cluster<'a> {
     pub(super) shape: ClusterShape,
     pub(super) is_simulated: bool,
     pub(super) usable: &'a [&'static str],
-    /// The names of the `[[fault]]`s that it may get.
+    /// The names of the `[[fault]]`s that may be injected.
     pub(super) commands: Vec<String>,
     pub(super) failover: Duration,
     has_syncs: bool,
@@ -108,8 +107,8 @@ pub(super) struct Cluster<'a> {
 }
 
 impl<'a> Cluster<'a> {
-    pub(super) fn new(outline: &Outline<'a>, spec: &RunSpec) -> Cluster<'a> {
-        let Outline { space, usable, failover, chooser, sites, .. } = *outline;
+    pub(super) fn new(outline: &ScheduleInputs<'a>, spec: &RunSpec) -> Cluster<'a> {
+        let ScheduleInputs { space, usable, failover, chooser, sites, .. } = *outline;
         let commands = space.adapter_file.own_faults().iter().filter(|fault| {
             usable.contains(&COMMAND) && (!spec.is_simulated() || fault.is_drawn_simulated())
         });
@@ -124,13 +123,13 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    /// Adapts a length that outlasts the quickest failover to the failover of this system. Shorter
-    /// lengths stay as they are.
+    /// Scales a length that outlasts the quickest failover to this system's failover time. Shorter lengths stay as they
+    /// are.
     pub(super) fn past_failover(&self, length: Duration) -> Duration {
         if length > FAILOVER_MIN { length - FAILOVER_MIN + self.failover } else { length }
     }
 
-    /// Whether events of this kind come all the time.
+    /// Whether events of this kind occur regularly in this cluster.
     pub(super) fn has_events(&self, kind: Kind) -> bool {
         match kind {
             Kind::Sync => self.has_syncs,
@@ -148,14 +147,14 @@ impl<'a> Cluster<'a> {
         kind.map_or_else(Vec::new, |kind| nemesis::faults::step_variants(kind, self.shape))
     }
 
-    /// A kind of crash that all its nodes may have at once.
+    /// Picks a kind of crash that may hit all nodes at once. `None` if there is none.
     pub(super) fn crash_of_all(&self, rng: &mut ChaCha8Rng) -> Option<&'static str> {
         let mut kinds = vec!["kill", "power-loss"];
         kinds.retain(|kind| self.has(kind) && !self.shape.keep_quorum);
         kinds.choose(rng).copied()
     }
 
-    /// A step that waits for an event from `at` on; none if this cluster cannot have it.
+    /// A step that waits for an event from the time `at` on. `None` if this cluster does not allow the step.
     pub(super) fn step_at_event(
         &self,
         effect: Effect,
@@ -182,7 +181,8 @@ pub(super) fn millis(rng: &mut ChaCha8Rng, range: RangeInclusive<u64>) -> Durati
     Duration::from_millis(rng.random_range(range))
 }
 
-/// Makes a power loss come mostly before a sync, where there is something to lose, and tear the writes.
+/// Adjusts the trigger of a power loss, so that it usually fires before a sync, when data can be lost, and tears
+/// writes.
 pub(super) fn for_power_loss(trigger: &mut Trigger, rng: &mut ChaCha8Rng) {
     trigger.is_after &= trigger.kind != Kind::Sync || rng.random_bool(0.3);
     trigger.is_torn = rng.random_bool(0.7);

@@ -1,4 +1,4 @@
-//! Faults as switches: the faults among which a run chooses, and the faults that it had.
+//! Faults as features ("switches") of a test case: those that a run can choose from, and those that it had.
 
 use nemesis::FaultClass;
 use nemesis::fault::ClusterShape;
@@ -12,10 +12,10 @@ use crate::search::switches::{Chooser, Kind, Offer, Switch, Switches};
 pub(super) const COMMAND: &str = "command";
 pub(super) const SNAPSHOT: &str = "snapshot";
 
-/// The kinds that take nodes away. Most published defects need one of them.
+/// The kinds of fault that make nodes unavailable. Most published defects need one of them.
 pub(in crate::search) const OUTAGES: [&str; 4] = ["partition", "pause", "kill", "power-loss"];
 const OUTAGE_WEIGHT: f64 = 3.0;
-/// The kinds that make a system run other code, which have the weight 1.
+/// The kinds of fault that drive a system into other code paths. They have the weight 1.
 const STRONG: [&str; 9] = [
     "restart",
     "transfer",
@@ -27,19 +27,19 @@ const STRONG: [&str; 9] = [
     SNAPSHOT,
     COMMAND,
 ];
-/// The weight of all other kinds. Most only slow a cluster down.
+/// The weight of all other kinds of fault, which mostly just slow a cluster down.
 const WEAK_WEIGHT: f64 = 0.3;
 
-/// The faults behind a switch.
+/// A group of faults that a test case turns on or off with one switch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::search) enum Choice {
-    /// The variants of a kind that have no stages.
+    /// The single-step variants of a kind of fault.
     Plain(&'static str),
-    /// The staged variants of a kind.
+    /// The multi-step variants of a kind of fault.
     Staged(&'static str),
     /// A `[[fault]]` of the adapter file.
     Command(String),
-    /// A node is away while the others compact their logs, and then has to catch up.
+    /// A node is unavailable while the others compact their logs, and then has to catch up.
     CatchUp,
 }
 
@@ -75,7 +75,7 @@ impl Choice {
         self.weight() < 1.0
     }
 
-    /// Whether it can share an episode with other faults.
+    /// Whether this is a single fault, which can share an episode with other faults.
     pub(super) fn is_single(&self) -> bool {
         matches!(self, Choice::Plain(_) | Choice::Command(_))
     }
@@ -98,15 +98,19 @@ pub(in crate::search) fn switches<'a>(
         .collect()
 }
 
-/// The faults for the episodes of one run. The weight of each offer is its chance.
-pub(super) struct Menu {
+/// The faults from which the episodes of one run choose. Each is picked in proportion to its weight.
+pub(super) struct FaultPool {
     offers: Vec<Offer<Choice>>,
-    /// A fault that no run has had. It comes before the others.
+    /// A fault that no run has had yet. It is picked before the others.
     untried: Option<Choice>,
 }
 
-impl Menu {
-    pub(super) fn new(cluster: &Cluster<'_>, chooser: &Chooser<'_>, rng: &mut ChaCha8Rng) -> Menu {
+impl FaultPool {
+    pub(super) fn new(
+        cluster: &Cluster<'_>,
+        chooser: &Chooser<'_>,
+        rng: &mut ChaCha8Rng,
+    ) -> FaultPool {
         let mut choices = Vec::from_iter(cluster.commands.iter().cloned().map(Choice::Command));
         for &kind in cluster.usable.iter().filter(|kind| **kind != COMMAND) {
             let variants = cluster.variants(kind);
@@ -133,10 +137,10 @@ impl Menu {
             let switch = value.switch();
             Offer { weight: chooser.novelty(&switch, value.weight()), switch, value }
         };
-        Menu { offers: choices.into_iter().map(offer).collect(), untried }
+        FaultPool { offers: choices.into_iter().map(offer).collect(), untried }
     }
 
-    /// Draws a fault that fits, and halves its chance for the rest of the run.
+    /// Picks a random fault that fits, and halves its weight for the rest of the run.
     pub(super) fn next(
         &mut self,
         fits: impl Fn(&Choice) -> bool,

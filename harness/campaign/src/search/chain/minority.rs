@@ -10,11 +10,11 @@ use rand_chacha::ChaCha8Rng;
 use report::metrics::Limit;
 
 use super::episode::{Cluster, Episode, step};
-use super::faults::{Choice, Menu};
+use super::faults::{Choice, FaultPool};
 
-/// Time beyond the limit, in which operations that fail prove the outage.
+/// How long the fault outlasts the failover limit. Operations that fail in this time prove the outage.
 const PROOF: Duration = Duration::from_secs(3);
-/// The kinds that can break some nodes for any length of time, and spare the others.
+/// The kinds of fault that can break some nodes for any length of time, and leave the others intact.
 const LASTING: [&str; 10] = [
     "partition",
     "pause",
@@ -33,10 +33,10 @@ pub(in crate::search) fn length(limit: &Limit) -> Duration {
     limit.failover().unwrap_or_default() + PROOF
 }
 
-/// None if the cluster can have no fault that the limit is about.
+/// Generates the episode. `None` if the cluster allows no fault to which the limit applies.
 pub(super) fn draw(
     limit: &Limit,
-    menu: &mut Menu,
+    menu: &mut FaultPool,
     cluster: &Cluster<'_>,
     rng: &mut ChaCha8Rng,
 ) -> Option<Episode> {

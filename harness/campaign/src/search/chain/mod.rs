@@ -32,7 +32,7 @@ use runner::run::spec::Ending;
 use runner::scenario::Step;
 
 use self::episode::{Cluster, Episode, MOMENT, millis, step};
-use self::faults::{Choice, Menu};
+use self::faults::{Choice, FaultPool};
 use super::plan::Technique;
 use super::sites::{Cause, Opening, Site, Sites, Timing, Window};
 use super::space::Space;
@@ -41,77 +41,78 @@ use crate::outcome::GeneratedCase;
 
 /// Time before the first episode, in which the workloads write something that can be lost.
 const START: Duration = Duration::from_millis(900);
-/// Time without faults in which a survey sees the sites that come by themselves. A third of the other
-/// chains begins so much later, to see what a cluster does in its first seconds.
+/// Fault-free time in which a calibration run sees the injection points that occur without a fault. A third of the
+/// other schedules start this much later, to observe the cluster's first seconds.
 const CALM: Duration = Duration::from_millis(1_500);
 /// The planned time between two episodes. The run extends it until the cluster has recovered.
 const PAUSE: Duration = nemesis::sequence::EPISODE_GAP;
-/// Time that the last episode leaves before a given time limit, for the fault of `--ending`.
+/// The time between the last episode and a given time limit, reserved for the fault of `--ending`.
 const END: Duration = Duration::from_millis(1_200);
-/// An episode is not begun with less time than this.
+/// Minimum remaining time in which an episode is started.
 const EPISODE_MIN: Duration = Duration::from_millis(800);
-/// Most episodes of a chain.
+/// Maximum number of episodes in a fault schedule.
 const EPISODES_MAX: usize = 1_000;
-/// Share of the episodes of a broad chain that hold a window open, if a site fits.
+/// The fraction of a broad schedule's episodes that target an injection point, if one fits.
 const WINDOW_SHARE: f64 = 0.25;
 
 /// The kinds of fault that can begin an upgrade, the gentlest first.
 pub(super) const RESTARTS: [&str; 4] = ["restart", "kill", "power-loss", "rolling-restart"];
 
-/// The reason for a chain.
+/// The goal of a fault schedule, which decides the episodes that it gets.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Purpose<'a> {
-    /// It is one of the first chains, and has only faults of this ordinary kind, one at a time.
+    /// One of the first schedules of a search. It has only faults of this ordinary kind, one at a time.
     OneKind(&'static str),
-    /// It goes on with the survey, of which so many episodes are done.
+    /// Continues the calibration episodes (the survey), of which this many are done.
     Survey(usize),
-    /// It has windows only, beginning with this one.
+    /// Has only faults that target injection points, beginning with this one.
     Windows(Opening<'a>),
-    /// It has many workloads, and mostly blind episodes.
+    /// Has many workloads, and mostly unguided episodes.
     Broad,
-    /// The same with an outage of this length.
+    /// Like `Broad`, with one outage of this length.
     Outage(Duration),
-    /// It has many workloads and the smallest limits, and in each episode a node has to catch up.
+    /// Has many workloads and the smallest limits, and in each episode a node has to catch up.
     CatchUp,
-    /// Its episodes keep the cluster between leaders. It leaves out these techniques.
+    /// An election storm, whose episodes keep the cluster between leaders. The listed techniques are left out.
     Storm(&'a [Technique]),
     /// In each episode a minority stays broken for longer than this limit on the failover.
     Minority(&'a Limit),
-    /// It has a single fault, because each further fault is a further chance to miss.
+    /// Aims at a conclusive run. Has a single fault, because each further fault could make the run inconclusive.
     Verdict,
 }
 
-/// The inputs of a chain.
-pub(super) struct Outline<'a> {
+/// The inputs for generating a fault schedule.
+pub(super) struct ScheduleInputs<'a> {
     pub(super) space: &'a Space,
     pub(super) purpose: Purpose<'a>,
     pub(super) chooser: &'a Chooser<'a>,
-    /// The kinds of fault that it may have.
+    /// The kinds of fault that the schedule may have.
     pub(super) usable: &'a [&'static str],
-    /// The sites for its windows; none for blind episodes only.
+    /// The injection points that faults can target. `None` allows only unguided episodes.
     pub(super) sites: Option<&'a Sites>,
     pub(super) failover: Duration,
-    /// The time after which it begins no further episode, unless its time limit is given.
+    /// The time after which no further episode begins, unless the run's time limit is fixed.
     pub(super) length: Duration,
-    /// The time by which it must end.
+    /// The time by which the schedule must end.
     pub(super) length_max: Duration,
     /// Whether a node must restart, so that the cluster has two versions.
     pub(super) upgrades: bool,
 }
 
-/// A window that a chain tries to open.
+/// An attempt of a fault schedule to hit an injection point with a fault.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Attempt {
-    /// The key of its site.
+    /// The key of the injection point.
     pub(super) site: String,
     pub(super) window: Window,
-    /// The key of the cause that is repeated for it; none if it shares the episode of another one.
+    /// The key of the cause that is repeated to reach the point. `None` if the attempt shares another attempt's
+    /// episode.
     pub(super) cause: Option<String>,
-    /// The step that waits for the site.
+    /// The step that waits for the injection point.
     pub(super) step: Step,
 }
 
-/// What the search must remember of a chain.
+/// The facts that the search must remember about a generated fault schedule.
 #[derive(Debug, Clone, Default)]
 pub struct Chain {
     pub(super) attempts: Vec<Attempt>,
@@ -122,11 +123,11 @@ pub struct Chain {
     pub techniques: BTreeSet<Technique>,
     /// The kind of [`Purpose::OneKind`].
     pub(super) only_kind: Option<&'static str>,
-    /// The state of the survey after it, if it is a part of that.
+    /// The progress of the calibration after this schedule, if the schedule is part of it.
     pub(super) survey: Option<Survey>,
 }
 
-/// The progress of the survey.
+/// The progress of the survey: the calibration episodes with which a search begins.
 #[derive(
     Debug,
     Clone,
@@ -144,26 +145,26 @@ pub(super) struct Survey {
     pub(super) episodes: usize,
 }
 
-/// The episodes of a chain, one after the other.
+/// Generates the episodes of a fault schedule, one after the other.
 struct Episodes<'a> {
-    outline: &'a Outline<'a>,
+    outline: &'a ScheduleInputs<'a>,
     trial: &'a GeneratedCase,
     cluster: Cluster<'a>,
-    /// The rest of the survey, the next one last.
+    /// The remaining calibration episodes, in reverse order.
     surveyed: Vec<Episode>,
     first: Option<Opening<'a>>,
     outage: Option<Duration>,
-    menu: Menu,
+    menu: FaultPool,
     /// The restart with which an upgrade begins.
     upgrade: Option<Episode>,
-    /// The keys of the sites that have had a window.
+    /// The keys of the injection points that this schedule has already targeted.
     taken: BTreeSet<String>,
-    /// The techniques of the storms; empty for other purposes.
+    /// The techniques of the election storms; empty if the schedule has another purpose.
     techniques: BTreeSet<Technique>,
 }
 
 impl Episodes<'_> {
-    /// With `is_sure` it has a fault that waits for nothing.
+    /// The next episode. With `is_sure` it has a fault that waits for no event, and so is certain to fire.
     fn next(&mut self, is_sure: bool, rng: &mut ChaCha8Rng) -> Option<Episode> {
         if self.upgrade.is_some() {
             return self.upgrade.take();
@@ -188,7 +189,7 @@ impl Episodes<'_> {
     }
 
     fn window(&mut self, rng: &mut ChaCha8Rng) -> Option<Episode> {
-        let Outline { space, purpose, sites, .. } = *self.outline;
+        let ScheduleInputs { space, purpose, sites, .. } = *self.outline;
         let sites = sites?;
         let windows: &[Window] = match purpose {
             Purpose::Windows(_) => &Window::ALL,
@@ -218,13 +219,13 @@ impl Episodes<'_> {
     }
 }
 
-/// Gives a trial the steps and the time limit of a chain.
+/// Generates a fault schedule, and gives a test case its steps and its time limit.
 pub(super) fn draw(
     trial: &mut GeneratedCase,
-    outline: &Outline<'_>,
+    outline: &ScheduleInputs<'_>,
     rng: &mut ChaCha8Rng,
 ) -> Chain {
-    let Outline { space, purpose, mut length, length_max, .. } = *outline;
+    let ScheduleInputs { space, purpose, mut length, length_max, .. } = *outline;
     let cluster = Cluster::new(outline, &trial.spec);
     let restart = RESTARTS.into_iter().find(|kind| outline.upgrades && cluster.has(kind));
     let upgrade = restart.and_then(|kind| {
@@ -238,7 +239,7 @@ pub(super) fn draw(
     let mut episodes = Episodes {
         outline,
         trial,
-        menu: Menu::new(&cluster, outline.chooser, rng),
+        menu: FaultPool::new(&cluster, outline.chooser, rng),
         cluster,
         upgrade,
         surveyed: Vec::new(),

@@ -31,9 +31,9 @@ use crate::search::plan::Technique;
 
 const LENGTH: f64 = 12.0;
 const LATENCIES: [f64; 4] = [0.02, 0.05, 0.1, 0.16];
-/// The length of a crash after which the node starts at once.
+/// The length, in failovers, of a crash after which the node restarts at once.
 const AT_ONCE: Range<f64> = 0.004..0.02;
-/// The length of a fault during which the other nodes probably elect a leader.
+/// The length, in failovers, of a fault during which the other nodes probably elect a leader.
 const AWAY: Range<f64> = 0.8..2.2;
 const EVENTS: [Kind; 4] = [Kind::Message, Kind::Message, Kind::Sync, Kind::Answer];
 const BRIDGE: &str = "bridge, both";
@@ -42,11 +42,11 @@ const CRASHES: [Effect; 2] = [Effect::Kill, Effect::PowerLoss];
 const OUTAGES: [Effect; 5] =
     [Effect::Cut, Effect::Cut, Effect::Kill, Effect::PowerLoss, Effect::Pause];
 
-/// One kind of fault, again and again.
+/// One kind of fault that is repeated throughout an election storm.
 struct Series {
     fault: Repeated,
     length: Range<f64>,
-    /// The time from one start to the next.
+    /// The time from the start of one fault to the start of the next, in failovers.
     period: Range<f64>,
 }
 
@@ -56,7 +56,7 @@ enum Repeated {
     Partition(Vec<String>),
 }
 
-/// The techniques of all storms of one run.
+/// Picks the techniques for all election storms of one run.
 pub(super) fn techniques(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> BTreeSet<Technique> {
     use Technique::*;
     let chances: &[(Technique, f64)] = if rng.random_ratio(1, 3) && has_bridge(cluster) {
@@ -71,7 +71,7 @@ pub(super) fn techniques(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> BTreeSe
     chances.iter().filter(|(_, chance)| rng.random_bool(*chance)).map(|(it, _)| *it).collect()
 }
 
-/// None if the cluster can have none of the faults of these techniques.
+/// Generates an election storm. `None` if the cluster allows none of the faults of these techniques.
 pub(super) fn draw(
     cluster: &Cluster<'_>,
     techniques: &BTreeSet<Technique>,
@@ -126,7 +126,7 @@ fn event(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Trigger {
     Trigger::after(kind.unwrap_or(Kind::Message))
 }
 
-/// A leader that crashes is deposed even if it starts again at once.
+/// A series of faults that depose the leader. A crash deposes it even if it restarts at once.
 fn deposing(trigger: Trigger, cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Option<Series> {
     let effect = effect(&OUTAGES, cluster, rng)?;
     let length = if CRASHES.contains(&effect) && rng.random() { AT_ONCE } else { AWAY };
@@ -143,7 +143,7 @@ fn of_new_leader(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Option<Series> 
     deposing(Trigger::after_named(Kind::Role, "leader"), cluster, rng)
 }
 
-/// A node forgets what it has just promised, while the messages that rely on it are under way.
+/// A series of instant restarts, so that a node may forget a promise while messages that rely on it are in flight.
 fn restarts(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Option<Series> {
     let fault = Repeated::AtEvent(effect(&CRASHES, cluster, rng)?, event(cluster, rng));
     Some(Series { fault, length: AT_ONCE, period: 0.3..1.2 })
@@ -153,7 +153,7 @@ fn shapes(cluster: &Cluster<'_>) -> Vec<String> {
     cluster.variants("partition").iter().map(|fault| fault.variant()).collect()
 }
 
-/// One partition right after the other. Both sides have company, so that both hold elections.
+/// A series of back-to-back partitions. Both sides have several nodes, so that both hold elections.
 fn splits(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Series {
     let mut shapes = shapes(cluster);
     shapes.retain(|shape| SPLITS.contains(&shape.as_str()));
@@ -165,8 +165,8 @@ fn splits(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Series {
     }
 }
 
-/// All nodes restart in one term, and two sides that cannot see each other ask the same voter. If both
-/// win, they lead for long enough to be seen. The cluster agrees on its term again between two contests.
+/// Contested elections: all nodes restart in one term, and two sides that cannot see each other ask the same voter. If
+/// both win, they lead for long enough to be seen. Between two contests, the cluster agrees on its term again.
 fn contests(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Option<Vec<Step>> {
     const PERIOD: usize = 4;
     let mut trigger = Trigger::after(Kind::Message);

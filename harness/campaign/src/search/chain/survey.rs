@@ -1,5 +1,5 @@
-//! The first episodes of a search. Each has one plain fault, so that it is the clear cause of the
-//! sites that follow it.
+//! The calibration episodes with which a search begins. Each has one plain fault, so that this fault is the clear cause
+//! of the injection points that follow it.
 
 use std::time::Duration;
 
@@ -9,8 +9,7 @@ use super::catch_up;
 use super::episode::{Cluster, Episode, MOMENT, step};
 use super::faults::COMMAND;
 
-/// A change of the leader, a node that has fallen behind, a start, and the commands of operators, as far
-/// as this cluster can have them.
+/// Episodes for a leader change, a lagging node, a restart and the admin commands, as far as the cluster allows them.
 pub(super) fn episodes(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Vec<Episode> {
     let long = cluster.past_failover(Duration::from_millis(2_500));
     let plain = |kind: &str, start_of_variant: &str, length: Duration| {

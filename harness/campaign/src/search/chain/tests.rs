@@ -32,8 +32,7 @@ fn event(milliseconds: i64, node: u16, kind: Kind, name: &str) -> Event {
 fn sites() -> Sites {
     let syncs =
         (0..1200).map(|number| event(number * 30, 1 + number as u16 % 3, Kind::Sync, "log"));
-    let mut observed = Observed::default();
-    observed.events = syncs.collect();
+    let mut observed = Observed { events: syncs.collect(), ..Observed::default() };
     observed.events.push(event(1_500, 2, Kind::Rename, "next-log"));
     observed.events.push(event(19_800, 2, Kind::Create, "after-ending"));
     observed.events.push(event(7_400, 2, Kind::Rename, "installed"));
@@ -70,7 +69,7 @@ fn chain(
     seed: u64,
 ) -> Chain {
     let usable = space.faults(trial.spec.world);
-    let outline = Outline {
+    let outline = ScheduleInputs {
         space,
         purpose,
         chooser: &Chooser {

@@ -1,4 +1,4 @@
-//! Episodes that hold a window open at a site: they repeat what led to it, and wait for it.
+//! Episodes that target an injection point: they repeat the faults that led to it, and add a fault that waits for it.
 
 use std::time::Duration;
 
@@ -13,11 +13,11 @@ use super::Attempt;
 use super::episode::{Cluster, Episode, MOMENT, for_power_loss, millis, step};
 use crate::search::sites::{Cause, Opening, Site, Sites, Window};
 
-/// A fault at a site. One that stands twice in a list is drawn twice as often.
+/// A fault to inject at an injection point. Listing a choice twice doubles its probability.
 struct Choice {
     effect: Effect,
     scope: Scope,
-    /// In milliseconds; see [`Cluster::past_failover`].
+    /// The possible lengths of the fault, in milliseconds; see [`Cluster::past_failover`].
     lengths: &'static [u64],
 }
 
@@ -27,27 +27,27 @@ impl Choice {
     }
 }
 
-/// Faults that test the files of a node. They are too short for a snapshot to repair those.
+/// Crashes that test a node's recovery from its files. They are too short for a snapshot to repair the files.
 const CRASHES: [Choice; 4] = [
     Choice::new(Effect::Kill, Scope::One, &[100]),
     Choice::new(Effect::Kill, Scope::One, &[100]),
     Choice::new(Effect::PowerLoss, Scope::One, &[100]),
     Choice::new(Effect::PowerLoss, Scope::All, &[100]),
 ];
-/// Those after which the others go on, so that further crashes can follow.
+/// Crashes of a single node. The other nodes keep running, so that further crashes can follow.
 const CRASHES_OF_ONE: [Choice; 2] = [
     Choice::new(Effect::Kill, Scope::One, &[100]),
     Choice::new(Effect::PowerLoss, Scope::One, &[100]),
 ];
 const POWER_LOSS: [Choice; 1] = [Choice::new(Effect::PowerLoss, Scope::One, &[100])];
-/// Crashes during a command. The long ones outlast the wait for the node.
+/// Crashes during an admin command. The long ones outlast the wait for the node.
 const INTERRUPTIONS: [Choice; 4] = [
     Choice::new(Effect::Kill, Scope::One, &[100, 1_500]),
     Choice::new(Effect::Kill, Scope::One, &[1_500]),
     Choice::new(Effect::PowerLoss, Scope::One, &[100, 1_500]),
     Choice::new(Effect::Cut, Scope::One, &[1_500]),
 ];
-/// Faults under which a node and the others go on differently.
+/// Faults under which one node and the rest of the cluster diverge.
 const DISRUPTIONS: [Choice; 8] = [
     Choice::new(Effect::Kill, Scope::One, &[1_500, 3_000]),
     Choice::new(Effect::Kill, Scope::Peer, &[300, 1_500]),
@@ -58,21 +58,21 @@ const DISRUPTIONS: [Choice; 8] = [
     Choice::new(Effect::Cut, Scope::One, &[600, 1_500, 3_000]),
     Choice::new(Effect::Cut, Scope::One, &[600, 1_500, 3_000]),
 ];
-/// Maximum number of further crashes in one episode, at files and log lines, and at functions. A crash
-/// costs little, and a restart leads to the sites of a start.
+/// Maximum number of extra crashes in one episode: at files and log lines, and (below) at functions. A crash is cheap,
+/// and each restart reaches the injection points of the startup code.
 const ADDED_CRASHES: usize = 6;
 const FUNCTION_CRASHES: usize = 10;
-/// A node is cut off for so long that the others elect a leader and go on.
+/// The time for which a node is cut off: long enough for the others to elect a leader and go on.
 const CUT: Duration = Duration::from_millis(2_400);
 /// Lengths of a stall, in milliseconds: it ends while its node is cut off, or afterwards.
 const STALLS: [u64; 2] = [2_000, 3_400];
-/// Share of the stalls and outages after which nodes crash, so that they must do with their files.
+/// The fraction of stalls and outages that are followed by a crash, so that nodes must recover from their files.
 const FOLLOWED_SHARE: f64 = 0.4;
-/// Time for which all nodes wait at a site before they crash.
+/// The time for which all nodes are held at an injection point before they crash.
 const GATHERING: Duration = Duration::from_millis(600);
 
-/// An episode with this window, and with crashes at further sites that fit. If the cluster cannot have
-/// its faults, the site gets another window.
+/// Generates an episode with this targeted fault, and with crashes at further injection points that fit. If the cluster
+/// does not allow the fault, the point gets another kind of fault.
 pub(super) fn draw(
     sites: &Sites,
     Opening { site, window, cause }: Opening<'_>,
@@ -110,8 +110,8 @@ pub(super) fn draw(
     })
 }
 
-/// A site, with what leads to it. The functions for windows return the step that waits for it, or
-/// none if the cluster cannot have their faults.
+/// An injection point, and the cause that leads to it. The methods that add a targeted fault return the step that waits
+/// for the point, or `None` if the cluster does not allow their faults.
 struct Target<'a> {
     site: &'a Site,
     cause: &'a Cause,
@@ -133,7 +133,7 @@ impl Target<'_> {
         trigger
     }
 
-    /// One of these faults, which waits from `at` on.
+    /// Picks one of these faults, as a step that waits for the injection point from the time `at` on.
     fn fault(&self, choices: &[Choice], at: Duration, rng: &mut ChaCha8Rng) -> Option<Step> {
         let possible = choices.iter().filter_map(|choice| {
             let mut trigger = self.trigger(choice.effect, choice.scope, rng);
@@ -153,7 +153,7 @@ impl Target<'_> {
         Some(step)
     }
 
-    /// Adds a crash at each of the first of these other sites.
+    /// Adds a crash at each of the first few of these other injection points.
     fn add_crashes(&self, sites: Vec<&Site>, episode: &mut Episode, rng: &mut ChaCha8Rng) {
         let (functions, others): (Vec<_>, Vec<_>) =
             sites.into_iter().partition(|site| site.kind == Kind::Call);
@@ -178,7 +178,7 @@ impl Target<'_> {
         }
     }
 
-    /// A thread stalls at the site while its node is cut off and the others move on.
+    /// Stalls a thread at the injection point, while its node is cut off and the others move on.
     fn stall(&self, episode: &mut Episode, rng: &mut ChaCha8Rng) -> Option<Step> {
         let mut trigger = self.trigger(Effect::Pause, Scope::Thread, rng);
         if self.site.is_on_leader && self.cause.steps.is_empty() {
@@ -199,7 +199,7 @@ impl Target<'_> {
         Some(stall)
     }
 
-    /// All nodes wait at the site, and then crash.
+    /// Holds all nodes at the injection point, and then crashes them.
     fn gather(&self, episode: &mut Episode, rng: &mut ChaCha8Rng) -> Option<Step> {
         let kind = self.cluster.crash_of_all(rng)?;
         let crash_at = episode.length.max(self.cause.delay) + GATHERING;

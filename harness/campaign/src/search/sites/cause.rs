@@ -1,4 +1,4 @@
-//! The ways to reach a site, each with the evidence that it works.
+//! The ways to reach an injection point, each with the evidence that it works.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,42 +10,42 @@ use serde::{Deserialize, Serialize};
 use crate::outcome::GeneratedCase;
 use crate::search::chain::faults::OUTAGES;
 
-/// The kinds of fault that are commands of an operator.
+/// The kinds of fault that are admin commands.
 pub(super) const COMMANDS: [&str; 4] = ["transfer", "snapshot", "membership", "command"];
 const STARTS: [&str; 3] = ["kill", "power-loss", "restart"];
 const BUSY_DELAY_MAX: Duration = Duration::from_millis(600);
-/// After a fault that lasts no longer, a node only starts again and has missed little.
+/// Maximum length of a crash that counts as a plain restart, because the node has missed little.
 pub(super) const SHORT: Duration = Duration::from_millis(500);
-/// Time of an episode besides the wait for its site, in seconds.
+/// The time that an episode takes besides the wait for its injection point, in seconds.
 const OVERHEAD: f64 = 2.0;
-/// A run in which the site stayed away outweighs so many in which it came.
+/// One run in which the injection point was not reached outweighs this many runs in which it was.
 const MISS_WEIGHT: f64 = 3.0;
-/// Factors of the worth of a cause that needs a fault, that serves once in a run, or that gives no time.
+/// Factors for the score of a cause that needs a fault, and (below) that works once per run, or has no known timing.
 const FAULT_FACTOR: f64 = 0.8;
 const EARLY_FACTOR: f64 = 0.25;
 const UNKNOWN_FACTOR: f64 = 0.05;
 
-/// The faults that have led to a site, and the runs in which they did.
+/// The faults that have led to an injection point, and the conditions of the runs in which they did.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(in crate::search) struct Cause {
-    /// Faults, with times from the first one's start; none for a site that comes by itself.
+    /// The faults, with times relative to the first one. Empty for an injection point that is reached without a fault.
     pub(in crate::search) steps: Vec<Step>,
-    /// The time after which the site has probably come.
+    /// The time after which the injection point has probably been reached.
     pub(in crate::search) delay: Duration,
     pub(in crate::search) timing: Timing,
-    /// The options of the system, and the workloads, that all those runs had.
+    /// The system options, and (below) the workloads, that all runs with this cause had in common.
     pub(in crate::search) options: BTreeMap<String, String>,
     pub(super) workloads: BTreeSet<String>,
-    /// Number of those runs, and of the windows for which it was repeated in vain.
+    /// Number of runs in which the cause led to its point, and (below) of attempts in which it did not.
     pub(super) hits: u32,
     pub(super) misses: u32,
 }
 
-/// When a site comes.
+/// The time in a run at which an injection point is reached.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(in crate::search) enum Timing {
-    /// After the steps of its cause; without any, at a time that is not known.
+    /// After the steps of its cause. If the cause has no steps, the time is unknown.
     #[default]
     Caused,
     /// All through a run.
@@ -55,7 +55,7 @@ pub(in crate::search) enum Timing {
 }
 
 impl Cause {
-    /// A name that it shares with the causes that differ only in their times.
+    /// A key that is equal for causes which differ only in their times.
     pub(in crate::search) fn key(&self) -> String {
         let name = |step: &Step| {
             let length = if step.length <= SHORT { "short" } else { "long" };
@@ -68,7 +68,7 @@ impl Cause {
         }
     }
 
-    /// A measure for the windows that it opens in a second.
+    /// A score for how often per second this cause lets a fault hit its injection point.
     pub(super) fn worth(&self) -> f64 {
         let hits = f64::from(self.hits);
         let chance = hits / (hits + 1.0 + MISS_WEIGHT * f64::from(self.misses));
@@ -82,13 +82,13 @@ impl Cause {
         chance * factor / (self.delay.as_secs_f64() + OVERHEAD)
     }
 
-    /// The kind of its fault, if that is one command of an operator.
+    /// The kind of the cause's fault, if the cause is a single admin command.
     pub(super) fn command(&self) -> Option<&str> {
         let [only] = &self.steps[..] else { return None };
         Some(only.fault.as_str()).filter(|kind| COMMANDS.contains(kind))
     }
 
-    /// Whether it only keeps nodes away for a while, in which the others may take snapshots.
+    /// Whether the cause only makes nodes unavailable for a while, in which the others may take snapshots.
     pub(super) fn is_outage(&self) -> bool {
         let [first, rest @ ..] = &self.steps[..] else { return false };
         first.length > SHORT
@@ -96,28 +96,28 @@ impl Cause {
             && rest.iter().all(|step| step.fault == "snapshot")
     }
 
-    /// Whether it has led to its site more than once, and more often than not.
+    /// Whether the cause has led to its injection point more than once, and more often than not.
     pub(super) fn is_reliable(&self) -> bool {
         self.hits + u32::from(self.timing == Timing::Regular) > self.misses + 1
     }
 
-    /// Whether its site comes all the time.
+    /// Whether the injection point is reached all the time.
     pub(super) fn is_busy(&self) -> bool {
         self.timing == Timing::Regular && self.delay <= BUSY_DELAY_MAX
     }
 
-    /// Whether it starts a node again.
+    /// Whether the cause restarts a node.
     pub(super) fn has_start(&self) -> bool {
         self.steps.iter().any(|step| STARTS.contains(&step.fault.as_str()))
     }
 
-    /// Whether any crash has the same effect.
+    /// Whether the cause is a single short crash, which any other crash could replace.
     pub(super) fn is_restart(&self) -> bool {
         let [only] = &self.steps[..] else { return false };
         only.length <= SHORT && matches!(only.fault.as_str(), "kill" | "power-loss")
     }
 
-    /// Few sites depend on the workloads, so those count only after the site has stayed away.
+    /// The workloads that the cause needs. Few injection points depend on them, so they count only after a miss.
     pub(in crate::search) fn needed_workloads(&self) -> impl Iterator<Item = &str> {
         self.workloads.iter().filter(|_| self.misses > 0).map(String::as_str)
     }

@@ -1,4 +1,4 @@
-//! Learns the sites of a run, and what led to each.
+//! Learns the injection points of a run, and what led to each.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,60 +16,60 @@ use crate::outcome::GeneratedCase;
 use crate::search::behaviour::WOULD_ACT;
 use crate::search::function_coverage::FunctionCoverage;
 
-/// Most faults of a cause.
+/// Maximum number of faults in a cause.
 const STEPS_MAX: usize = 3;
-/// Bounds of an outage as the cause of a site that came after its heal. A short one may have been
-/// enough only under a high load. The upper bound counts from the failover.
+/// Minimum and maximum length of an outage that is stored as the cause of a point reached after its heal. A short
+/// outage may have been enough only under a high load. The maximum counts from the failover.
 const FAULT_MIN: Duration = Duration::from_secs(2);
 const FAULT_MAX: Duration = Duration::from_secs(3);
-/// Faults whose times are no further apart belong together.
+/// Faults that are at most this far apart belong to one cause.
 const CLOSE: Duration = Duration::from_millis(500);
-/// Time that a site may come later than it did before, and the longest wait for a regular one.
+/// How much later than before an injection point may be reached. Below: the longest wait for a regular point.
 const SLACK: Duration = Duration::from_millis(300);
 const PERIOD_MAX: Duration = Duration::from_secs(3);
-/// A site comes by itself if it came in so many of the quarters of a run, on some node without a
-/// fault in force.
+/// An injection point needs no fault if it was reached in this many quarters of a run, on some node with no active
+/// fault.
 const QUARTERS_MIN: usize = 4;
-/// A site must come once so long after the last heal to count as regular.
+/// To count as regular, an injection point must be reached at least once this long after the last heal.
 const CALM: Duration = Duration::from_secs(1);
-/// A regular site belongs to a command if it comes so soon after its start.
+/// A regular injection point is attributed to an admin command if it is reached this soon after the command's start.
 const AT_ONCE: Duration = Duration::from_millis(50);
-/// Of the log lines of a node within this time, in nanoseconds, only the first few are sites. The others
-/// are the rest of a message, or a list of settings.
+/// Of the lines that a node logs within this time, in nanoseconds, only the first few become injection points. The
+/// others are the rest of a message, or a list of settings.
 const LINES_SPAN: i64 = 1_000_000;
 const LINES_MAX: usize = 2;
-/// Most calls around a function that add to its weight. Many rare functions at once are a rare task,
-/// and a single one is mostly a detail of a library.
+/// Maximum number of nearby calls that add to a function's weight. Many rare functions at once indicate a rare task,
+/// while a single one is mostly a detail of a library.
 const BURST_MAX: usize = 25;
 
-/// Folders without data of a node: that of Python's compiled modules, and that of the assertions.
+/// Folders that hold no node data: Python's compiled modules, and the assertions.
 const NO_DATA: [&str; 2] = ["__pycache__", "/mnt/run/assertions/"];
 
-/// A run whose events are learned.
+/// A run from whose events the search learns injection points.
 pub(crate) struct Source<'a> {
     pub(in crate::search) trial: &'a GeneratedCase,
-    /// Its options that change the system, by their long names.
+    /// The run's options that change the system, by their long names.
     pub(in crate::search) options: BTreeMap<String, String>,
     pub(in crate::search) begun: &'a [BegunStep],
     pub(in crate::search) roles: &'a [RoleSample],
     pub(in crate::search) observed: &'a Observed,
-    /// The end of its load, with all postponements.
+    /// The time at which the run's load ended, including all postponements.
     pub(in crate::search) length: Duration,
     pub(in crate::search) failover: Duration,
 }
 
-/// An event or a call at a site.
+/// One event or call at an injection point.
 struct Occurrence {
     node: u16,
     time: Duration,
     weight: f64,
 }
 
-/// The occurrences of each site of a run, by its kind and name.
+/// The occurrences of each injection point in a run, by the point's kind and name.
 type Occurrences = BTreeMap<(Kind, String), Vec<Occurrence>>;
 
 impl Sites {
-    /// Learns the sites of a run. Returns the number of new patterns of file operations.
+    /// Learns the injection points of a run. Returns the number of new patterns of file operations.
     pub(in crate::search) fn add(
         &mut self,
         source: &Source<'_>,
@@ -132,7 +132,8 @@ impl Source<'_> {
         occurrences
     }
 
-    /// Of the calls between two changes of a node's files, only the rarest becomes a site.
+    /// The injection points at function calls. Of the calls between two changes of a node's files, only the rarest
+    /// counts.
     fn calls(&self, known: &Sites, coverage: &FunctionCoverage) -> Occurrences {
         let mut groups: BTreeMap<(u16, u64), Vec<(&Call, &str)>> = BTreeMap::new();
         for call in self.observed.calls.iter().filter(|call| self.time(call.time).is_some()) {
@@ -180,7 +181,7 @@ impl Source<'_> {
         })
     }
 
-    /// The wait for a site that comes by itself, all through the run and more often than faults do.
+    /// The cause for a point that is reached without a fault, all through the run and more often than faults occur.
     fn regular(&self, all: &[Occurrence], nodes: usize) -> Option<Cause> {
         let limit = self.length;
         let quarter = |occurrence: &Occurrence| (occurrence.time * 4).div_duration_f64(limit) as u8;
@@ -197,8 +198,8 @@ impl Source<'_> {
         })
     }
 
-    /// The wait for a function that the first operations call. Only its first call is known, but later
-    /// operations probably call it too.
+    /// The cause for a function that the first operations call. Only its first call is known, but later operations
+    /// probably call it too.
     fn of_every_operation(&self, kind: Kind, all: &[Occurrence]) -> Option<Cause> {
         let is_at_once = |call: &Occurrence| call.time < SLACK && self.is_calm(call.time);
         (kind == Kind::Call && all.iter().any(is_at_once)).then(|| Cause {
@@ -208,14 +209,14 @@ impl Source<'_> {
         })
     }
 
-    /// Whether no fault was in force at this time, or shortly before.
+    /// Whether no fault was active at this time, or shortly before.
     fn is_calm(&self, time: Duration) -> bool {
         self.begun
             .iter()
             .all(|begun| time < begun.time || begun.time + begun.step.length + CALM < time)
     }
 
-    /// The causes of these occurrences of a site, by their keys. Each has the time of its first one.
+    /// The causes of these occurrences of an injection point, by their keys. Each has the time of its first occurrence.
     fn causes(&self, kind: Kind, all: &[Occurrence], nodes: usize) -> BTreeMap<String, Cause> {
         let found: Vec<Cause> =
             match self.regular(all, nodes).or_else(|| self.of_every_operation(kind, all)) {
@@ -234,7 +235,7 @@ impl Source<'_> {
         causes
     }
 
-    /// The last faults before this time that belong together.
+    /// The cause that consists of the last group of faults before this time.
     fn cause_at(&self, time: Duration) -> Cause {
         let mut before: Vec<&BegunStep> =
             self.begun.iter().filter(|begun| begun.time <= time).collect();
@@ -254,7 +255,7 @@ impl Source<'_> {
         cause(&faults, time, self.failover)
     }
 
-    /// The commands of operators that a regular site followed at once.
+    /// The admin commands right after which a regular injection point was reached.
     fn commands(&self, all: &[Occurrence]) -> impl Iterator<Item = Cause> {
         let commands = self.begun.iter().filter(|begun| COMMANDS.contains(&&*begun.step.fault));
         commands.filter_map(|begun| {
@@ -265,8 +266,8 @@ impl Source<'_> {
     }
 }
 
-/// The cause of an event at this time. Its steps begin at the times at which these did, because
-/// their own events may not come again.
+/// Builds the cause of an event at `time`. Its steps get the fixed times at which `faults` began, because their trigger
+/// events may not come again.
 fn cause(faults: &[&BegunStep], time: Duration, failover: Duration) -> Cause {
     let Some(first) = faults.first() else {
         return Cause { delay: Duration::from_secs(1), ..Cause::default() };
@@ -291,8 +292,8 @@ fn whole(time: Duration) -> Duration {
     Duration::from_millis(time.as_millis() as u64)
 }
 
-/// Whether a path has a word like `HLFoMv`, which no other run will have. Most random words have a
-/// digit, so that their pattern gives the same site a lasting name.
+/// Whether a path has a random word like `HLFoMv`, which no other run will have. Most random words have a digit, and
+/// then their pattern gives the injection point a stable name.
 fn has_random_word(path: &str) -> bool {
     path.split(|sign: char| !sign.is_ascii_alphabetic()).any(|word| {
         let capitals = word.chars().filter(char::is_ascii_uppercase).count();

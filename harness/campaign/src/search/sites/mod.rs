@@ -26,23 +26,24 @@ pub(super) use self::window::Window;
 use super::chain::Attempt;
 use crate::executor::maps::join_maps;
 
-/// Most sites. A program may write other words into every log line.
+/// Maximum number of injection points. A program may write different words into every log line.
 const SITES_MAX: usize = 20_000;
-/// Most causes of a site, besides commands. Only those with this share of the best one's worth are used.
+/// Maximum number of causes per injection point, besides admin commands. Below: only causes with this fraction of the
+/// best one's score are used.
 const CAUSES_MAX: usize = 8;
 const WORTH_MIN: f64 = 0.4;
-/// Factor of the chance of a stall at a site that comes all the time. Every write may pass it.
+/// Weight factor for a stall at an injection point that is reached all the time, since every write may pass it.
 const BUSY_FACTOR: f64 = 20.0;
 
-/// Factor of the chance of a window at a site of the work that follows an outage.
+/// Weight factor for a fault at an injection point in the work that follows an outage.
 const CAUSED_FACTOR: f64 = 6.0;
-/// Factor of that of a crash at a function during a command, which calls many.
+/// Weight factor for a crash at a function during an admin command, which calls many functions.
 const CALL_FACTOR: f64 = 0.02;
-/// Factor of the chance of a site that has had no fault of any kind.
+/// Weight factor for an injection point that has had no fault of any kind yet.
 const UNTRIED_FACTOR: f64 = 2.0;
-/// A window whose site did not come counts as so much of one that opened.
+/// An attempt that did not reach its injection point counts as this fraction of one that did.
 const MISSED: f64 = 0.4;
-/// A site that has had so many crashes gets further ones only when it is drawn.
+/// After this many crashes, an injection point gets further crashes only when it is picked as the main target.
 const ADDED_CRASHES_MAX: f64 = 3.0;
 const BUSY_CRASHES: usize = 2;
 
@@ -51,14 +52,14 @@ pub(super) struct Site {
     pub(super) kind: Kind,
     /// The name of the function, or the pattern.
     pub(super) name: String,
-    /// By their keys.
+    /// The causes that lead to this point, by their keys.
     causes: BTreeMap<String, Cause>,
     pub(super) is_on_leader: bool,
-    /// Whether a run had it on every node.
+    /// Whether some run reached this point on every node.
     is_on_all: bool,
-    /// A factor of its chance, for the size of the task that it belongs to.
+    /// A weight factor for picking this point, which reflects the size of the task that it belongs to.
     weight: f64,
-    /// Number of windows that were tried, and those that have opened.
+    /// Number of attempts with each kind of targeted fault. Below: the kinds that have hit this point.
     tries: BTreeMap<Window, f64>,
     opened: BTreeSet<Window>,
 }
@@ -85,19 +86,20 @@ impl Site {
         self.tries.get(&window).copied().unwrap_or(0.0)
     }
 
-    /// Whether it is a sync that the operations lead to all the time.
+    /// Whether this point is a sync that client operations reach all the time.
     pub(super) fn is_busy_sync(&self) -> bool {
         self.kind == Kind::Sync && self.causes.values().any(Cause::is_busy)
     }
 
-    /// The causes that are about as good as its best one.
+    /// The causes that are about as good as the best cause of this point.
     fn good_causes(&self) -> impl Iterator<Item = &Cause> {
         let best = self.causes.values().map(Cause::worth).fold(0.0, f64::max);
         self.causes.values().filter(move |cause| cause.worth() >= best * WORTH_MIN)
     }
 
-    /// Its windows with the best cause that fits, and one for each command. A start and a running node
-    /// may do the same to a file in different code, so every second try avoids a start if it can.
+    /// The targeted faults for this point, each with the best cause that fits, and one for each admin command. Startup
+    /// code and a running node may do the same to a file in different code, so every second try avoids a restart if it
+    /// can.
     pub(super) fn openings(&self, fits: impl Fn(&Cause) -> bool) -> Vec<Opening<'_>> {
         let by_worth = |one: &&Cause, other: &&Cause| one.worth().total_cmp(&other.worth());
         let best = self.good_causes().filter(|cause| fits(cause)).max_by(by_worth);
@@ -119,7 +121,7 @@ impl Site {
             .collect()
     }
 
-    /// Adds what another run or another shard has seen of it. `count` joins the counts of a cause.
+    /// Adds what another run or another shard has seen of this point. `count` joins the counts of a cause.
     fn merge(&mut self, other: Site, count: fn(u32, u32) -> u32) {
         join_maps(&mut self.causes, other.causes, |own, other| {
             own.hits = count(own.hits, other.hits);
@@ -136,7 +138,7 @@ impl Site {
     }
 }
 
-/// A window at a site, and the way there.
+/// A targeted fault at an injection point, and the cause that leads to the point.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Opening<'a> {
     pub(super) site: &'a Site,
@@ -144,16 +146,16 @@ pub(super) struct Opening<'a> {
     pub(super) cause: &'a Cause,
 }
 
-/// The openings that get one of the shares of [`Window::share`].
+/// The targeted faults that together get one of the shares of [`Window::share`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Class<'a> {
     window: Window,
-    /// The kind of their sites, or their command.
+    /// The kind of their injection points, or their admin command.
     kind: &'a str,
 }
 
-/// Openings that are alike. The chance of a group grows only with the root of its size, so that a
-/// library or a folder with many files does not get all windows.
+/// Similar targeted faults. A group's weight grows only with the root of its size, so that a library or a folder with
+/// many files does not get all faults.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Group<'a> {
     class: Class<'a>,
@@ -195,7 +197,7 @@ impl<'a> Opening<'a> {
     }
 }
 
-/// The sites that can have a window, and those at which it has opened.
+/// For one kind of targeted fault: the number of injection points that can have it, and of those that it has hit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Progress {
     pub(super) window: Window,
@@ -203,7 +205,7 @@ pub(super) struct Progress {
     pub(super) all: usize,
 }
 
-/// All sites by their keys.
+/// All known injection points, by their keys.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Sites(BTreeMap<String, Site>);
 
@@ -216,7 +218,7 @@ impl Sites {
         self.0.values().any(Site::is_busy_sync)
     }
 
-    /// Draws one of these windows, at a site with a cause that fits.
+    /// Picks one of these kinds of targeted fault, at an injection point with a cause that fits.
     pub(super) fn draw(
         &self,
         windows: &[Window],
@@ -244,9 +246,9 @@ impl Sites {
         all.choose_weighted(rng, chance).ok().copied()
     }
 
-    /// The sites that come in an episode with this cause and a crash, those with the fewest crashes
-    /// first. A busy sync comes before them each time, because chance decides what a power loss tears
-    /// there. Functions are so many that each is listed only until its first fault.
+    /// The injection points that an episode with this cause and a crash reaches, those with the fewest crashes first. A
+    /// busy sync always comes before them, because chance decides what a power loss tears there. There are so many
+    /// functions that each is listed only until its first fault.
     pub(super) fn due_for_crash(
         &self,
         cause: &Cause,
@@ -274,12 +276,12 @@ impl Sites {
         busy.into_iter().cycle().take(BUSY_CRASHES).chain(due).collect()
     }
 
-    /// Counts a window when its run starts, so that the runs beside it take others.
+    /// Counts an attempt when its run starts, so that concurrent runs pick other targets.
     pub(super) fn count_try(&mut self, key: &str, window: Window) {
         self.change(key, |site| *site.tries.entry(window).or_default() += 1.0);
     }
 
-    /// Notes whether the site of that window has come.
+    /// Records whether the attempt has reached its injection point.
     pub(super) fn count_result(&mut self, attempt: &Attempt, has_opened: bool) {
         self.change(&attempt.site, |site| {
             if has_opened {
@@ -311,7 +313,7 @@ impl Sites {
         });
     }
 
-    /// The progress of each window that some site can have.
+    /// The progress of each kind of targeted fault that some injection point can have.
     pub(super) fn progress(&self) -> Vec<Progress> {
         let progress = |window: Window| {
             let sites = || self.0.values().filter(move |site| site.has(window));
@@ -321,7 +323,7 @@ impl Sites {
         Window::ALL.map(progress).into_iter().filter(|progress| progress.all > 0).collect()
     }
 
-    /// Whether a fault has waited at every site, as far as the faults of this search fit the site.
+    /// Whether every injection point has been targeted, as far as the faults of this search fit the point.
     pub(super) fn have_all_been_tried(&self) -> bool {
         let used = BTreeSet::from_iter(self.0.values().flat_map(|site| &site.opened));
         let is_open = |site: &Site| {
@@ -334,7 +336,7 @@ impl Sites {
         !self.0.values().any(is_open)
     }
 
-    /// Such as `120 of 3,400 injection points had a fault`; none without sites.
+    /// The progress as text, such as `120 of 3,400 injection points had a fault`. `None` without injection points.
     pub(super) fn totals(&self) -> Option<String> {
         let hit = self.0.values().filter(|site| !site.opened.is_empty()).count();
         let [hit, all] = [hit, self.0.len()].map(|count| report::words::count(count as u64));

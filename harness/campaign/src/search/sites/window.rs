@@ -1,4 +1,4 @@
-//! The ways to hit a site.
+//! The kinds of targeted fault ("window") that a search can inject at an injection point.
 
 use serde::{Deserialize, Serialize};
 use tracer::events::Kind;
@@ -6,15 +6,15 @@ use tracer::events::Kind;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(in crate::search) enum Window {
-    /// The node crashes there, and starts again at once.
+    /// The node crashes at the injection point, and restarts at once.
     Crash,
-    /// A thread stalls there while its node is cut off and the others move on.
+    /// A thread stalls at the injection point, while its node is cut off and the others move on.
     Stall,
-    /// All nodes wait there, and then crash.
+    /// All nodes are held at the injection point, and then crash.
     Together,
-    /// The node crashes there in the middle of an operator's command.
+    /// The node crashes at the injection point, in the middle of an admin command.
     Interrupted,
-    /// The node or its peers are away for a while from there on.
+    /// From the injection point on, the node or its peers are unavailable for a while.
     Disruption,
 }
 
@@ -22,11 +22,11 @@ impl Window {
     pub(in crate::search) const ALL: [Window; 5] =
         [Window::Crash, Window::Stall, Window::Together, Window::Interrupted, Window::Disruption];
 
-    /// Those whose effect depends on the operations that are under way.
+    /// The kinds whose effect depends on the client operations that are in flight.
     pub(in crate::search) const OF_OPERATIONS: [Window; 2] = [Window::Stall, Window::Interrupted];
 
-    /// Its share of all windows at sites of this kind, roughly in percent. Each kind of command has
-    /// that of `Interrupted`.
+    /// The share of all targeted faults that this kind gets at injection points of `kind`, roughly in percent. Each
+    /// kind of admin command has the share of `Interrupted`.
     pub(super) fn share(self, kind: Kind) -> f64 {
         let [files, functions, log_lines, roles] = match self {
             Window::Crash => [23, 1, 6, 1],
@@ -43,7 +43,7 @@ impl Window {
         })
     }
 
-    /// Its name for people.
+    /// The name of this kind for display.
     pub(in crate::search) fn words(self) -> &'static str {
         match self {
             Window::Crash => "a crash",

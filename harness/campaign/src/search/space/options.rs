@@ -11,9 +11,9 @@ use crate::explain::isolate::ExperimentSpace;
 use crate::outcome::GeneratedCase;
 use crate::search::switches::{Chooser, Kind, Offer, Pairs, Switches};
 
-/// Most combinations of options and settings that are drawn until the adapter file accepts one.
+/// Maximum number of random combinations of options and settings to try until the adapter file accepts one.
 const ATTEMPTS_MAX: usize = 200;
-/// Among the options of a system, this precedes the name of a single setting.
+/// The prefix that marks a single setting among the options of a system.
 const SETTING: &str = "settings.";
 /// Options that hardly change the code which a node runs.
 const OF_THE_TEST: [&str; 9] = [
@@ -29,8 +29,8 @@ const OF_THE_TEST: [&str; 9] = [
 ];
 
 impl Space {
-    /// Draws options and settings that the adapter file accepts, and prefers those that are new to the
-    /// other switches of the run.
+    /// Picks options and settings that the adapter file accepts. Prefers values that have not yet been combined with
+    /// the run's other switches.
     pub(in crate::search) fn choose(
         &self,
         spec: &RunSpec,
@@ -46,7 +46,7 @@ impl Space {
         accepted.unwrap_or_else(|| applied(spec.clone(), &self.accepted))
     }
 
-    /// The values that a run has, of the options and settings with a choice.
+    /// The switches for the values that a run has, for each option and setting that has several possible values.
     pub(in crate::search) fn switches(&self, spec: &RunSpec) -> Switches {
         let mut names = Vec::new();
         for (name, values) in self.options.iter().filter(|(_, values)| values.len() > 1) {
@@ -100,12 +100,12 @@ impl Space {
         (1..ATTEMPTS_MAX).fold(attempt(), |last, _| last.or_else(|_| attempt()))
     }
 
-    /// The long names of the drawn options that change the code which a node runs.
+    /// The long names of the randomly chosen options that change the code which a node runs.
     fn options_of_system(&self) -> impl Iterator<Item = &str> {
         self.described_options().filter(|name| !OF_THE_TEST.contains(name))
     }
 
-    /// The run with the default of each setting whose default is drawn, if the adapter file allows that.
+    /// `spec` with each setting at its default, where the default is among the choices and the adapter file allows it.
     fn with_default_settings(&self, spec: RunSpec) -> RunSpec {
         let defaults = ExperimentSpace::new(&self.adapter_file).settings_of(&RunSpec::default());
         let is_default = |choice: &&String| {
@@ -119,7 +119,7 @@ impl Space {
         if !self.settings.is_empty() && self.check(&plain).is_ok() { plain } else { spec }
     }
 
-    /// The trial with the fewest nodes, if the adapter file allows that.
+    /// The test case with the fewest nodes, if the adapter file allows that.
     pub(in crate::search) fn with_fewest_nodes(&self, trial: GeneratedCase) -> GeneratedCase {
         let numbers = self.options.get("nodes").into_iter().flatten();
         let numbers = numbers.filter_map(|nodes| nodes.parse::<u16>().ok());
@@ -129,7 +129,7 @@ impl Space {
         self.with_options(trial, &options)
     }
 
-    /// The trial with a larger cluster, in which a leader can have followers and no majority.
+    /// The test case with a larger cluster, in which a leader can have followers and still lack a majority.
     pub(in crate::search) fn with_most_nodes(&self, trial: GeneratedCase) -> GeneratedCase {
         let mut larger = trial.clone();
         larger.spec.nodes = self.added_nodes.unwrap_or(self.nodes_max());
@@ -149,7 +149,7 @@ impl Space {
             .collect()
     }
 
-    /// The first value that the adapter file has for each of those.
+    /// The first value in the adapter file for each option and setting that changes the code which a node runs.
     pub(in crate::search) fn first_options(&self) -> Options {
         let first = |name: &str| Some((name.to_owned(), self.options[name].first()?.clone()));
         let spec =
@@ -159,7 +159,7 @@ impl Space {
         self.system_options(&spec.settings(&settings.join(",")))
     }
 
-    /// The trial with these options of an earlier run, as far as the adapter file allows them.
+    /// The test case with these options of an earlier run, as far as the adapter file allows them.
     pub(in crate::search) fn with_options(
         &self,
         mut trial: GeneratedCase,

@@ -25,10 +25,10 @@ const BIN_WIDTH: u64 = 9;
 /// The left edge of the bar of operations that were not served.
 const UNSERVED_X: u64 = RIGHT - 2 * BIN_WIDTH;
 
-/// One night of a trend.
+/// The point of one suite run in a trend chart.
 pub(super) struct Point<'a> {
     pub(super) night: &'a str,
-    /// None if the night did not measure the metric.
+    /// `None` if the suite run did not measure the metric.
     pub(super) series: Option<&'a Series>,
     pub(super) is_regression: bool,
 }
@@ -39,7 +39,7 @@ fn quartiles(series: &Series) -> [u64; 2] {
     [1, 3].map(|quarter| sorted.get(sorted.len() * quarter / 4).copied().unwrap_or_default())
 }
 
-/// Draws the nights from left to right, on an axis that begins at zero.
+/// Draws the suite runs from left to right, on an axis that begins at zero.
 pub(super) fn trend(metric: &str, kind: Kind, points: &[Point<'_>]) -> Markup {
     let all = || points.iter().filter_map(|point| point.series);
     let values = || all().flat_map(quartiles).chain(all().map(Series::median));
@@ -92,7 +92,7 @@ fn axis(top: &str) -> Markup {
     }
 }
 
-/// The share of the due operations in each bin, and last the share that was not served.
+/// The share of the scheduled operations in each bin, and last the share that was not served.
 fn shares(distribution: &Distribution) -> Vec<f64> {
     let Some(served) = distribution.served() else { return Vec::new() };
     let mut counts = vec![0; BINS as usize];

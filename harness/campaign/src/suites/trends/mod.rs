@@ -1,4 +1,4 @@
-//! `trends.html`: the metrics of each case from night to night, and its latency histogram. Pure.
+//! `trends.html`: the metrics of each case across suite runs, and its latency histogram. Pure.
 
 mod charts;
 
@@ -15,16 +15,16 @@ use crate::comparison::case_metrics::CaseMetrics;
 use crate::comparison::series::Kind;
 use crate::render::page::page;
 
-/// Its name in the folder of a suite.
+/// The name of the page in the folder of a suite.
 pub const FILE: &str = "trends.html";
-/// Most nights in a chart.
+/// Maximum number of suite runs in a chart.
 const NIGHTS_MAX: usize = 30;
-/// Most trend charts of a case. A case with all faults has more than a hundred metrics.
+/// Maximum number of trend charts for a case. A case with all faults has more than a hundred metrics.
 const CHARTS_MAX: usize = 26;
-/// So many cases are unfolded.
+/// Number of cases that are expanded when the page loads.
 const OPEN_CASES: usize = 3;
 
-/// A night with the name of its folder.
+/// A suite run with the name of its folder.
 #[derive(Clone, Copy)]
 pub(super) struct Named<'a> {
     pub(super) name: &'a str,
@@ -35,7 +35,7 @@ fn anchor(case: &str) -> String {
     format!("case-{:x}", stream(0, case))
 }
 
-/// The link to a case from the page of a night.
+/// The link to a case from the page of a suite run.
 pub(super) fn link(case: &str) -> String {
     format!("../{FILE}#{}", anchor(case))
 }
@@ -67,9 +67,9 @@ pub(super) fn render<'a>(suite: &str, nights: impl Iterator<Item = Named<'a>>) -
 
 struct Case<'a> {
     name: &'a str,
-    /// Newest first, from the newest night that has the case.
+    /// The suite runs, newest first, beginning with the newest that has the case.
     nights: &'a [Named<'a>],
-    /// The metrics of that night.
+    /// The metrics of the case in the first of `nights`.
     metrics: &'a CaseMetrics,
 }
 
@@ -134,7 +134,7 @@ impl<'a> Case<'a> {
         charts::trend(metric, kind, &Vec::from_iter(points))
     }
 
-    /// The newest night against the last night before it without a regression of this case.
+    /// The latency histogram of the newest suite run, against the last earlier one without a regression of this case.
     fn histogram(&self) -> Markup {
         let whole_run = Phase::All.to_string();
         let Some(now) = self.metrics.histograms.get(&whole_run) else { return html! {} };

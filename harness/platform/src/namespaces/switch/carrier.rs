@@ -21,7 +21,7 @@ use crate::NodeId;
 use crate::namespaces::topology::Topology;
 use crate::{Link, LinkConditions, LinkCounters, PlatformError};
 
-/// Most frames that are taken from one port before the next port's turn.
+/// Maximum number of frames that are read from one port before the next port's turn.
 const BATCH: usize = 64;
 /// The longest sleep. Every event wakes the thread earlier.
 const IDLE: Duration = Duration::from_secs(1);
@@ -32,7 +32,7 @@ pub(in super::super) struct Switch {
     topology: Arc<Topology>,
     shared: Arc<Shared>,
     thread: Option<JoinHandle<()>>,
-    /// Nodes whose kernel computes the checksums.
+    /// The nodes whose checksum offload is off, so that their kernel computes the checksums.
     unloaded: BTreeSet<NodeId>,
 }
 

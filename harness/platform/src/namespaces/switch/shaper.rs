@@ -25,9 +25,9 @@ const HELD_BACK: Duration = Duration::from_millis(20);
 /// Queue of a link with limited rate: this much time, but at least two full frames.
 const QUEUE: Duration = Duration::from_millis(200);
 const QUEUE_BYTES_MIN: u64 = 3_000;
-/// Most waiting frames on all links together.
+/// Maximum number of queued frames on all links together.
 const WAITING_MAX: usize = 16_384;
-/// Most connections remembered as new, on all links together.
+/// Maximum number of connections that are remembered as new, on all links together.
 const OPENED_MAX: usize = 16_384;
 
 /// A frame that is waiting for delivery.
@@ -46,7 +46,7 @@ pub(super) struct Shaper {
     cut: BTreeSet<Link>,
     waiting: BinaryHeap<Reverse<Waiting>>,
     held: BTreeSet<Link>,
-    /// The frames of those links that are due.
+    /// The frames on held links whose delivery time has passed.
     overdue: Vec<Waiting>,
     offered: u64,
     opened: BTreeSet<Connection>,
@@ -210,8 +210,8 @@ impl Lane {
         Lane { conditions, rng, free_at: 0, last_due: 0 }
     }
 
-    /// Draws only if the probability is not zero, so that one kind of fault does not shift the
-    /// random stream of another.
+    /// Returns true with this probability. Draws no random number if it is zero, so that one kind of fault does not
+    /// shift the random stream of another.
     fn chance(&mut self, probability: f64) -> bool {
         probability > 0.0 && self.rng.random_bool(probability.min(1.0))
     }

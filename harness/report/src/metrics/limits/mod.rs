@@ -9,7 +9,7 @@ use std::fmt;
 use workloads::checker::{Check, Verdict};
 
 use super::{Cost, Period};
-use super::{DueOperation, FaultMetrics, Latency, Measurement, Outage, Outcome};
+use super::{FaultMetrics, Latency, Measurement, Outage, Outcome, ScheduledOperation};
 use super::{Pacing, Percentile, Phase, Scope};
 use crate::results::{ADAPTER_FILE, LIMITS, RunInfo};
 use crate::words;
@@ -21,7 +21,7 @@ const NOT_MEASURED: &str = "not measured";
 pub struct Limit {
     text: String,
     rule: Rule,
-    /// Whether it holds for all runs of a system, whatever their faults.
+    /// Whether the limit applies to all runs of a system, whatever their faults.
     is_general: bool,
 }
 
@@ -52,11 +52,11 @@ enum Reading {
     Worst,
 }
 
-/// The operations of a scope in one reading.
+/// The operations of a scope, counted under one [`Reading`].
 #[derive(Default)]
 struct Counted {
     due: u64,
-    /// In ascending order.
+    /// The latencies of the served operations, in ascending order.
     served: Vec<u64>,
 }
 
@@ -254,7 +254,7 @@ impl Measurement<'_> {
 fn count(measurement: &Measurement<'_>, scope: &Scope, reading: Reading) -> Counted {
     let mut counted = Counted::default();
     for operation in measurement.in_scope(scope) {
-        let DueOperation { due, end, queued, outcome, .. } = *operation;
+        let ScheduledOperation { due, end, queued, outcome, .. } = *operation;
         let of_harness = queued + measurement.load.stalled(due..end);
         let latency = match reading {
             Reading::Best if measurement.client_load >= 1.0 && outcome == Outcome::Dropped => {
@@ -272,7 +272,7 @@ fn count(measurement: &Measurement<'_>, scope: &Scope, reading: Reading) -> Coun
     counted
 }
 
-/// `is_met` gives none for too few operations.
+/// Checks a limit on the metric of some operations. `is_met` returns `None` for too few operations.
 fn of_operations(
     measurement: &Measurement<'_>,
     scope: &Scope,
@@ -347,7 +347,7 @@ struct PlacedOutage {
     ended_by_heal: bool,
 }
 
-/// Judges by the worst outage. `lack` is the reason why there may be none.
+/// Checks a limit against the worst outage. `lack` is the reason why there may be no outage.
 fn of_outages(
     measurement: &Measurement<'_>,
     outages: &[PlacedOutage],

@@ -8,7 +8,7 @@ use super::{Judgement, Limit};
 use crate::metrics::{Measurement, Pacing};
 use crate::words;
 
-/// Most functions that are tried one by one.
+/// Maximum number of unfamiliar functions that are tried as reads one by one.
 const FUNCTIONS_MAX: usize = 16;
 
 /// The metrics of the run if some unfamiliar functions only read.

@@ -14,10 +14,10 @@ use workloads::history::{Event, EventKind};
 use workloads::workload::Workload;
 
 const NAME: &str = "exercised";
-/// Without a fault, at least one of so many operations must succeed. A contended lock, or a system in
-/// which only the leader serves, rightly refuses most.
+/// Without a fault, at least one in this many operations must succeed. A contended lock, or a system in which only the
+/// leader serves, rightly refuses most.
 const OPERATIONS_PER_SUCCESS_MAX: usize = 50;
-/// Fewer changes may all fail by chance.
+/// Minimum number of attempted changes for a conclusion. Fewer may all fail by chance.
 const CHANGES_MIN: usize = 20;
 /// Longest error in a sentence, in characters.
 const ERROR_MAX: usize = 200;
@@ -119,7 +119,7 @@ fn is_ok(operation: &&TimedOperation<'_>) -> bool {
     operation.outcome() == EventKind::Ok
 }
 
-/// Whether it is a transaction with a step that reads.
+/// Whether the operation is a transaction with a step that reads.
 fn has_read_step(operation: &TimedOperation<'_>) -> bool {
     let Event { f, value, .. } = operation.invocation;
     let steps = value.as_list().filter(|_| f == "txn").unwrap_or_default();

@@ -18,8 +18,8 @@ const NAME: &str = COMMANDS;
 const NO_EVIDENCE: &str = "the system needs test commands, a client, or a program that has evaluated \
     an assertion and still sends data over TCP; see docs/reference/compose.md";
 
-/// The events without the waits for an assertion that saw none. A fault after the end of a singleton has
-/// met only those.
+/// The events without the `assert` operations that saw no assertion. A fault after the end of a singleton driver has
+/// overlapped only with those.
 pub(in crate::run) fn without_idle_waits<'a>(
     events: &'a [Event],
     options: &ResolvedRun,
@@ -120,7 +120,7 @@ fn error<'a>(operation: &TimedOperation<'a>) -> Option<&'a str> {
     operation.completion?.error.as_deref()
 }
 
-/// Only its result names the command `first_`.
+/// The name of an operation's test command. For the command `first_`, only the result has the name.
 fn name<'a>(operation: &TimedOperation<'a>) -> &'a str {
     operation
         .completion

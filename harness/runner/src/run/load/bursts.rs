@@ -15,29 +15,29 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use report::metrics::Backlog;
 
-/// The part of the rate that remains in a lull.
+/// The fraction of the rate that remains in a lull, the time away from faults.
 const LULL: f64 = 0.15;
-/// The whole rate holds from so long before a fault begins or heals, until so long after it has healed.
+/// The full rate holds from this long before a fault begins or heals, until `AFTER` after it has healed.
 const BEFORE: Duration = Duration::from_millis(400);
 const AFTER: Duration = Duration::from_millis(800);
-/// It holds for so long after the start of a long fault, and of the wait for an event.
+/// The full rate holds for this long after the start of a long fault, or of the wait for an event.
 const BUSY_MAX: Duration = Duration::from_secs(4);
 const WAITING: Duration = Duration::from_millis(500);
 /// Share of the runs with volleys, in which many clients start an operation at the same moment.
 const VOLLEYS_SHARE: f64 = 0.5;
-/// Most time by which a volley comes before a fault, so that its operations are under way.
+/// Maximum time by which a volley precedes a fault, so that its operations are in flight.
 const LEAD_MAX: Duration = Duration::from_millis(6);
-/// Most time by which one follows a heal, or the start of the wait for an event.
+/// Maximum time by which a volley follows a heal, or the start of the wait for an event.
 const LAG_MAX: Duration = Duration::from_millis(60);
-/// Least time between two volleys.
+/// Minimum time between two volleys.
 const VOLLEY_GAP: Duration = Duration::from_millis(700);
 /// The share of the clients in a volley. The others are still free if the fault holds these up.
 const CLIENTS_SHARE: f64 = 0.6;
 
-/// The course of the rate. The default is an even one.
+/// The changes of the rate over time, with `--bursts`. The default is a constant rate.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Bursts {
-    /// Both in order.
+    /// The periods with a low rate, and (below) the times of the volleys, both in order.
     lulls: Vec<Range<Duration>>,
     volleys: Vec<Duration>,
     /// The start of the first episode that may still be postponed, and the lulls from there on.
@@ -67,7 +67,8 @@ impl Bursts {
         Bursts { lulls: between(busy), volleys, follows_faults: true, ..Bursts::default() }
     }
 
-    /// Moves the part that was held, and holds the part from `held_from` on. A long wait is a lull.
+    /// Postpones the pending lulls and volleys by `delay`, and leaves those from `held_from` on pending. A long wait is
+    /// a lull.
     pub(super) fn postpone(&mut self, delay: Duration, held_from: Option<Duration>) {
         let moved_from = self.held_from.unwrap_or(Duration::MAX).saturating_sub(LEAD_MAX);
         self.volleys.iter_mut().filter(|time| **time >= moved_from).for_each(|time| *time += delay);
@@ -114,8 +115,8 @@ impl Bursts {
         volley.copied().filter(|time| *time < due && rng.random_bool(CLIENTS_SHARE)).unwrap_or(due)
     }
 
-    /// The operations of a client that were due in the time `missed`, which begins with an operation.
-    /// `gap` is the mean time between two of them under an even load.
+    /// The operations of a client that were scheduled in the time `missed`, which begins with an operation. `gap` is
+    /// the mean time between two of them under an even load.
     pub(super) fn backlogs(
         &self,
         client: usize,

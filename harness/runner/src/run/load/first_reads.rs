@@ -1,5 +1,5 @@
-//! The reads that come first after all nodes were down. A write could otherwise replace a value that the
-//! nodes have lost, before anybody has missed it. Pure.
+//! The reads that come first after all nodes were down. A write could otherwise replace a value that the nodes have
+//! lost, before any read has shown the loss. Pure.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

@@ -19,7 +19,7 @@ use workloads::workload::Workload;
 use crate::run::nodes::cluster::Cluster;
 
 /// The node of each worker.
-pub struct Following {
+pub struct LeaderFollowing {
     cluster: Arc<Cluster>,
     system: Arc<dyn System>,
     /// The workload of each worker.
@@ -32,17 +32,17 @@ pub struct Following {
     slots: Mutex<BTreeMap<usize, NodeId>>,
 }
 
-impl Following {
+impl LeaderFollowing {
     /// All workers begin at the leader.
     pub(in crate::run) fn new(
         cluster: Arc<Cluster>,
         system: Arc<dyn System>,
         workloads: Vec<&'static Workload>,
         has_spares: Vec<bool>,
-    ) -> Following {
+    ) -> LeaderFollowing {
         let first_leader = cluster.known_leaders().last().copied().unwrap_or(cluster.served()[0]);
         let nodes = Mutex::new(vec![first_leader; workloads.len()]);
-        Following {
+        LeaderFollowing {
             cluster,
             system,
             workloads,
@@ -58,7 +58,7 @@ impl Following {
         (0..self.workloads.len()).filter(|worker| is_eager(*worker))
     }
 
-    /// The node of each worker's next operation. Workers with spares need not wait for a completion to move.
+    /// The node of each worker's next operation. Workers with extra clients need not wait for a completion to move.
     pub fn nodes(&self) -> Vec<NodeId> {
         let mut nodes = self.nodes.lock();
         if let Some(newest) = self.cluster.known_leaders().pop() {
@@ -123,7 +123,7 @@ fn next_node(node: NodeId, is_eager: bool, outcome: EventKind, leaders: &[NodeId
 }
 
 struct Follower {
-    following: Arc<Following>,
+    following: Arc<LeaderFollowing>,
     slot: usize,
     node: NodeId,
     client: Box<dyn Client>,

@@ -10,8 +10,8 @@ use systems::seed::stream;
 use workloads::generator::{Generator, Invocation};
 use workloads::history::{Event, Value};
 
-/// Keys of one workload. A history with more would not fit into memory. A multiple of the groups of
-/// `long-fork`, and small enough for clients that keep keys in 32 bits.
+/// The size of each workload's key range. A history with more keys would not fit into memory. A multiple of the groups
+/// of `long-fork`, and small enough for clients that keep keys in 32 bits.
 const KEYS_MAX: u64 = 10_000_000;
 
 /// The size of the groups of `long-fork`.
@@ -19,29 +19,29 @@ const GROUP: u64 = 8;
 
 /// Gives the generator of the workload at this position its own keys.
 pub(super) fn separate(generator: Box<dyn Generator>, position: usize) -> Box<dyn Generator> {
-    Box::new(Separated {
+    Box::new(KeyOffsetGenerator {
         generator,
         first: (position as u64 + 1) * KEYS_MAX,
         prefix: String::new(),
     })
 }
 
-/// The same at a random place, which does not depend on the seed. Two runs with a thousand keys each
-/// overlap once in 500,000 times.
+/// Like `separate`, but at a random offset that does not depend on the seed. Two runs with a thousand keys each overlap
+/// once in 500,000 times.
 pub(super) fn fresh(generator: Box<dyn Generator>, position: usize) -> Box<dyn Generator> {
     let random = stream(jiff::Timestamp::now().as_nanosecond() as u64, "keys");
     let first = (position as u64 + 1) * KEYS_MAX + random % (100 * KEYS_MAX) / GROUP * GROUP;
-    Box::new(Separated { generator, first, prefix: format!("{first}-") })
+    Box::new(KeyOffsetGenerator { generator, first, prefix: format!("{first}-") })
 }
 
-struct Separated {
+struct KeyOffsetGenerator {
     generator: Box<dyn Generator>,
     first: u64,
     /// Goes before each key that is a text.
     prefix: String,
 }
 
-impl Separated {
+impl KeyOffsetGenerator {
     fn invocation(&self, Invocation { f, key, value }: Invocation) -> Invocation {
         match (key, value.as_list()) {
             (Some(key), _) => Invocation { f, key: Some(self.key(&key)), value },
@@ -71,7 +71,7 @@ impl Separated {
         }
     }
 
-    /// The second element of a step is its key. That of a poll is a map from keys, which are texts.
+    /// Moves the key of a transaction step, which is its second element. A poll has a map there, with keys as texts.
     fn step(&self, step: &Value) -> Value {
         let mut elements = step.as_list().unwrap_or_default().to_vec();
         elements[1] = match step[1].as_map() {
@@ -113,7 +113,7 @@ impl Separated {
     }
 }
 
-impl Generator for Separated {
+impl Generator for KeyOffsetGenerator {
     fn next(&mut self, worker: usize) -> Invocation {
         let invocation = self.generator.next(worker);
         self.invocation(invocation)
@@ -127,7 +127,8 @@ impl Generator for Separated {
         self.generator.retire_key(&self.plain_key(key));
     }
 
-    /// No generator looks at the keys of the steps in a result.
+    /// Passes a completion on. The keys of the steps in its result stay as they are, because no generator looks at
+    /// them.
     fn observe(&mut self, worker: usize, completion: &Event) {
         match &completion.key {
             Some(key) => {

@@ -18,19 +18,19 @@ use crate::failure::Failure;
 /// Longest error in a sentence, in characters.
 const ERROR_MAX: usize = 200;
 
-/// Time beyond the recovery limit for operations that the workload has not attempted yet, and the
-/// interval in which they are looked at.
+/// Extra time beyond the recovery limit for operations that the workload has not attempted yet. Below: the interval at
+/// which they are polled.
 pub(crate) const OVERTIME_MAX: Duration = Duration::from_secs(10);
 pub(crate) const OVERTIME_STEP: Duration = Duration::from_secs(1);
 
-/// The operations that have not succeeded yet.
+/// Proves that a system serves again: tracks the operations that must succeed, and have not yet.
 #[derive(Debug, Default)]
 pub(crate) struct ProofOfService {
     missing: Vec<Wanted>,
 }
 
 /// The end of the wait for a proof.
-pub(crate) struct Proved {
+pub(crate) struct ProofOutcome {
     /// A failure for each operation that has not succeeded.
     pub gaps: Vec<Failure>,
     /// The time that counts against the system. It is zero if the proof had to wait for attempts.
@@ -54,8 +54,8 @@ struct Wanted {
 }
 
 impl ProofOfService {
-    /// Asks for the first of these functions that writes, and the first that reads. A function of unknown
-    /// effect may be the only write, so it asks for each of those too.
+    /// Requires the first of these functions that writes, and the first that reads. A function of unknown effect may be
+    /// the only write, so each of those is required too.
     fn new(functions: &[&'static str], effects: &Effects) -> ProofOfService {
         let first = |effect| functions.iter().find(|f| effects.of_function(f) == Some(effect));
         let change = first(Effect::Write).or_else(|| first(Effect::Removal));
@@ -74,7 +74,7 @@ impl ProofOfService {
         ProofOfService { missing: asked.map(wanted).collect() }
     }
 
-    /// Asks for that in each workload of a run.
+    /// Like `new`, for each workload of a run.
     pub(in crate::run) fn of_parts(parts: &[Part], effects: &RunEffects) -> ProofOfService {
         let mut missing = Vec::new();
         for part in parts {
@@ -86,7 +86,7 @@ impl ProofOfService {
         ProofOfService { missing }
     }
 
-    /// Asks each of these nodes for a function, if they all served it in the `healthy` events.
+    /// Requires a function to succeed on each of these nodes, if they all served it in the `healthy` events.
     pub(in crate::run) fn on_each_node(
         mut self,
         nodes: &BTreeSet<String>,
@@ -141,12 +141,12 @@ impl ProofOfService {
         self.missing.is_empty()
     }
 
-    /// The workers of the workloads whose operations it lacks.
+    /// The workers of the workloads whose operations have not succeeded yet.
     pub(in crate::run) fn awaited_workers(&self) -> Vec<Range<usize>> {
         self.missing.iter().map(|wanted| wanted.clients.workers()).collect()
     }
 
-    /// The same for the operations that have not begun.
+    /// The workers of the workloads whose required operations have not even begun.
     pub(in crate::run) fn untried_workers(&self) -> Vec<Range<usize>> {
         self.missing
             .iter()
@@ -155,7 +155,7 @@ impl ProofOfService {
             .collect()
     }
 
-    /// Whether it lacks only operations that were not attempted. Those say nothing about the system.
+    /// Whether the only missing operations are those that were not attempted. They say nothing about the system.
     pub(crate) fn awaits_attempts(&self) -> bool {
         !self.is_complete() && self.missing.iter().all(Wanted::is_untried)
     }

@@ -9,13 +9,15 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 use workloads::history::Event;
 
-use crate::run::load::proof_of_service::{OVERTIME_MAX, OVERTIME_STEP, ProofOfService, Proved};
+use crate::run::load::proof_of_service::{
+    OVERTIME_MAX, OVERTIME_STEP, ProofOfService, ProofOutcome,
+};
 use crate::run::load::scheduler::{Demand, Timetable};
 
 pub(crate) struct ProofUnderLoad {
     /// The time before which no fault has begun.
     healthy_time: Duration,
-    /// The completions of that time.
+    /// The completions from before the first fault.
     healthy: Mutex<Vec<Event>>,
     open: Mutex<Option<Open>>,
     timetable: Mutex<Option<Timetable>>,
@@ -61,7 +63,7 @@ impl ProofUnderLoad {
         &self,
         make: impl FnOnce(&[Event]) -> ProofOfService,
         limit: Duration,
-    ) -> Proved {
+    ) -> ProofOutcome {
         let began = Instant::now();
         let proof = make(&self.healthy.lock());
         *self.open.lock() = Some(Open {
@@ -88,7 +90,7 @@ impl ProofUnderLoad {
             let _ = timeout(OVERTIME_STEP, complete()).await;
         }
         let gaps = self.open.lock().as_ref().map_or_else(Vec::new, |open| open.proof.gaps());
-        Proved { gaps, took: took.unwrap_or_default() }
+        ProofOutcome { gaps, took: took.unwrap_or_default() }
     }
 
     /// Asks the dispatcher to end the main phase.
@@ -101,7 +103,8 @@ impl ProofUnderLoad {
         self.has_ended.load(Ordering::Relaxed)
     }
 
-    /// None unless a proof is open. Its times count from `began`.
+    /// The operations that the open proof still needs, with times that count from `began`. `None` unless a proof is
+    /// open.
     pub(crate) fn demand(&self, began: Instant) -> Option<Demand> {
         let open = self.open.lock();
         let Open { proof, since, until, writes_from, .. } = open.as_ref()?;

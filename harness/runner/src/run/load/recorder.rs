@@ -62,7 +62,7 @@ impl HistoryRecorder {
         Ok(())
     }
 
-    /// Returns the history, to be judged.
+    /// Returns the history, to be checked.
     pub(crate) fn into_events(self) -> Vec<Event> {
         self.events
     }

@@ -44,21 +44,20 @@ use super::missed_writes::MissedWrites;
 use super::spares::Spares;
 use crate::run::read_only;
 
-/// Largest delay of a worker; operations that are further behind are dropped. Without a limit, a
-/// burst that measures only itself would follow each long fault.
+/// Maximum lag of a worker; operations that are further behind are dropped. Without a limit, each long fault would be
+/// followed by a burst that measures only itself.
 const BACKLOG_MAX: Duration = Duration::from_secs(1);
 
-/// Least number of operations per second for each worker after [`Scheduler::resume`].
+/// Minimum number of operations per second for each worker after [`Scheduler::resume`].
 const RESUMED_RATE_MIN: f64 = 10.0;
 
 /// A raised rate never sends fewer operations than this within the limit of a recovery.
 const RESUMED_OPERATIONS_MIN: u32 = 100;
 
-/// A worker leaves out its further final reads after so many failures in a row, because each may take
-/// a whole timeout.
+/// A worker skips its remaining final reads after this many failures in a row, because each may take a whole timeout.
 const FINAL_FAILURES_MAX: usize = 4;
 
-/// Shorter starts of clients are not recorded, and neither are more than so many.
+/// Minimum duration of a client start that is recorded, and (below) the maximum number of recorded starts.
 const START_MIN: Duration = Duration::from_millis(5);
 const STARTS_MAX: usize = 200_000;
 
@@ -80,7 +79,7 @@ pub struct SchedulerOptions {
 pub enum Decision {
     /// Start an operation on a worker.
     Invoke {
-        /// The worker, or one of its spare slots.
+        /// The worker, or the slot of one of its extra clients.
         worker: usize,
         /// Its current process.
         process: u64,
@@ -101,7 +100,7 @@ pub enum Decision {
 
 /// The operations of one workload.
 pub(crate) struct Source {
-    /// It numbers its workers from 0.
+    /// The generator of the workload, which numbers its workers from 0.
     generator: Box<dyn Generator>,
     workers: Range<usize>,
     first_reads: FirstReads,
@@ -149,7 +148,7 @@ impl Source {
 
 enum Phase {
     Main,
-    /// It began at this time.
+    /// The final phase, with the time at which it began.
     Final(Duration),
 }
 
@@ -163,14 +162,14 @@ pub struct Scheduler {
     actions: VecDeque<(Duration, Action)>,
     rng: ChaCha8Rng,
     phase: Phase,
-    /// The time from which no operation of the load is due. Those of a recovery come later.
+    /// The time from which no operation of the load is scheduled. Those of a recovery come later.
     load_end: Duration,
     dropped: Vec<Backlog>,
-    /// The due times of the operations that a first read replaced, in nanoseconds.
+    /// The scheduled times of the operations that a first read replaced, in nanoseconds.
     replaced: Vec<u64>,
-    /// The same for the operations outside the schedule.
+    /// The start times of the operations that were added outside the schedule, in nanoseconds.
     added: Vec<u64>,
-    /// The same for the operations of workers with spares that had to wait.
+    /// The scheduled times of the operations that had to wait in a worker with extra clients, in nanoseconds.
     held: Vec<u64>,
     /// The times in which a client of each worker was starting.
     starts: Vec<(usize, Range<u64>)>,
@@ -183,7 +182,7 @@ pub struct Scheduler {
     /// The number of faults that the nemesis was told to install and not to heal, and the latest heal.
     active_faults: usize,
     last_heal: Duration,
-    /// None for a plan with fixed times.
+    /// The adaptive timing of the faults. `None` for a plan with fixed times.
     pace: Option<Pace>,
     /// None once the main phase is stopped.
     timetable: Option<Timetable>,
@@ -205,7 +204,7 @@ impl Scheduler {
         Scheduler::with_sources(options, vec![source], Bursts::default(), plan)
     }
 
-    /// The same for workloads with consecutive workers. Each has the rate of the options.
+    /// Like `new`, for several workloads with consecutive workers. Each has the rate of the options.
     pub(super) fn with_sources(
         options: SchedulerOptions,
         mut sources: Vec<Source>,
@@ -328,12 +327,12 @@ impl Scheduler {
         self.workers.iter().map(|worker| worker.slots.len()).collect()
     }
 
-    /// Whether each worker has spares.
+    /// Whether each worker has extra clients.
     pub(crate) fn have_spares(&self) -> Vec<bool> {
         self.workers.iter().map(Worker::has_spares).collect()
     }
 
-    /// Sets the time that the slowest of those slots needed to open.
+    /// Sets the time that the slowest of the first slots needed to open.
     pub(crate) fn set_usual_start(&mut self, time: Duration) {
         self.usual_start = time;
         self.workers
@@ -392,7 +391,7 @@ impl Scheduler {
         self.pace = Some(pace);
     }
 
-    /// None for a plan with fixed times.
+    /// The adaptive timing of the faults. `None` for a plan with fixed times.
     pub(crate) fn pace(&mut self) -> Option<&mut Pace> {
         self.pace.as_mut()
     }

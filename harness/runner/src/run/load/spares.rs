@@ -24,19 +24,19 @@ use crate::run::spec::{SpareClients, World};
 
 /// The limit on one client's reads, or on its writes.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Allowance {
-    /// So many may be unanswered before the client only probes.
+pub(super) struct InFlightLimit {
+    /// The number of operations that may be unanswered before the client only sends probes.
     pub(super) burst: usize,
     pub(super) open_max: usize,
-    /// Least time between two probes.
+    /// Minimum time between two probes.
     pub(super) probe_gap: Duration,
     /// Whether an operation that timed out still counts as unanswered, because each costs something: a
     /// process, or time of the checker.
     pub(super) counts_timeouts: bool,
 }
 
-const fn costly(burst: usize, open_max: usize, probe_gap_ms: u64) -> Allowance {
-    Allowance {
+const fn costly(burst: usize, open_max: usize, probe_gap_ms: u64) -> InFlightLimit {
+    InFlightLimit {
         burst,
         open_max,
         probe_gap: Duration::from_millis(probe_gap_ms),
@@ -45,23 +45,23 @@ const fn costly(burst: usize, open_max: usize, probe_gap_ms: u64) -> Allowance {
 }
 
 /// For clients that are only a connection. An unanswered read costs the checker nothing.
-const CHEAP_READS: Allowance = Allowance { counts_timeouts: false, ..costly(26, 32, 250) };
-const CHEAP_WRITES: Allowance = costly(10, 16, 500);
-/// The number of clients up to which those hold. More clients get less each, which keeps a run below the
-/// usual limit of 1,024 open files.
+const CHEAP_READS: InFlightLimit = InFlightLimit { counts_timeouts: false, ..costly(26, 32, 250) };
+const CHEAP_WRITES: InFlightLimit = costly(10, 16, 500);
+/// The number of clients up to which the allowances for cheap clients apply in full. More clients get less each, which
+/// keeps a run below the usual limit of 1,024 open files.
 const CHEAP_CLIENTS: usize = 15;
 /// For clients that are a process, or that need one on the server.
-const COSTLY: Allowance = costly(2, 7, 1000);
+const COSTLY: InFlightLimit = costly(2, 7, 1000);
 /// For checkers that search the orders of open writes, whose time can double with each write.
-const SEARCHED_WRITES: Allowance = costly(1, 6, 1000);
-/// Greatest rate of one client with spares. It generates even the operations that it drops.
+const SEARCHED_WRITES: InFlightLimit = costly(1, 6, 1000);
+/// Maximum rate of one client with extra clients. Such a client generates even the operations that it drops.
 const RATE_MAX: f64 = 1000.0;
 
 /// The limits of the clients of one workload.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Spares {
-    pub(super) reads: Allowance,
-    pub(super) writes: Allowance,
+    pub(super) reads: InFlightLimit,
+    pub(super) writes: InFlightLimit,
     pub(super) timeout: Duration,
     /// In a simulation a process costs much real time to start, but usually no virtual time.
     pub(super) open_on_demand: bool,
@@ -81,10 +81,13 @@ impl Spares {
             && !combined::is_added(part.workload)
             && !holds_session(part)
 && copes_with_open_writes(part);
-        let scaled = |cheap: Allowance| {
+        let scaled = |cheap: InFlightLimit| {
             let scale = |count: usize| count * CHEAP_CLIENTS / run.concurrency.max(CHEAP_CLIENTS);
-            let scaled =
-                Allowance { burst: scale(cheap.burst), open_max: scale(cheap.open_max), ..cheap };
+            let scaled = InFlightLimit {
+                burst: scale(cheap.burst),
+                open_max: scale(cheap.open_max),
+                ..cheap
+            };
             if has_cheap_clients && scaled.open_max > COSTLY.open_max { scaled } else { COSTLY }
         };
         let writes = if is_searched(part) { SEARCHED_WRITES } else { scaled(CHEAP_WRITES) };
@@ -96,8 +99,8 @@ impl Spares {
     }
 
     /// Spreads the probes over the timeout, so that a process is free for each.
-    pub(super) fn new(reads: Allowance, writes: Allowance, timeout: Duration) -> Spares {
-        let spread = |it: Allowance| Allowance {
+    pub(super) fn new(reads: InFlightLimit, writes: InFlightLimit, timeout: Duration) -> Spares {
+        let spread = |it: InFlightLimit| InFlightLimit {
             probe_gap: it.probe_gap.max(timeout / (it.open_max - it.burst) as u32),
             ..it
         };
@@ -105,7 +108,7 @@ impl Spares {
     }
 }
 
-/// Whether an operation builds on the earlier operations of its client, or is judged by them.
+/// Whether an operation builds on the earlier operations of its client, or is checked against them.
 fn holds_session(part: &Part) -> bool {
     let is_of_process = |&Expectation { model, property }: &Expectation| {
         Guarantee::ALL.iter().any(|guarantee| guarantee.name() == property)
@@ -117,14 +120,15 @@ fn holds_session(part: &Part) -> bool {
         || part.expectations().iter().any(is_of_process)
 }
 
-/// A node that stalls collects about 20 open writes to a key. If the state depends on their order, as in
-/// `kv-append`, the search for that order does not finish.
+/// Whether the workload's checker copes with many open writes. A node that stalls collects about 20 open writes to a
+/// key. If the state depends on their order, as in `kv-append`, the search for that order does not finish.
 fn copes_with_open_writes(part: &Part) -> bool {
     const MODELS: [&str; 5] = ["register", "cas-register", "kv", "set-full", "unordered-queue"];
     part.expectations().iter().all(|it| it.property != "linearizable" || MODELS.contains(&it.model))
 }
 
-/// The built-in workloads of the model `register` write each value once, which decides the order.
+/// Whether the checker must search for the order of writes. The built-in workloads of the model `register` write each
+/// value once, which decides the order.
 fn is_searched(part: &Part) -> bool {
     let is_search = |it: &Expectation| it.property == "linearizable" && it.model != "register";
     !part.workload.is_built_in() || part.expectations().iter().any(is_search)

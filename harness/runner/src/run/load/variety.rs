@@ -17,26 +17,27 @@ use workloads::workload::{Interface, Workload};
 
 use crate::run::combined;
 
-/// The parts of a kind that may be kept: of one that the workload cannot do without, and of another.
+/// The fractions of a kind of operation that may be kept: for an essential kind, and (below) for any other.
 const ESSENTIAL_SHARES: &[f64] = &[1.0, 1.0, 0.5, 0.25];
 const OTHER_SHARES: &[f64] = &[1.0, 1.0, 0.25, 0.05, 0.0];
-/// Successes of a kind before any of it is dropped.
+/// The number of successes that a kind of operation needs before any of its operations is dropped.
 const SUCCESSES_MIN: usize = 3;
-/// Most operations in a row that are dropped. A generator that has no other gets its way then.
+/// Maximum number of operations in a row that are dropped. If a generator has no other kind, its next operation is
+/// kept.
 const DROPPED_MAX: usize = 64;
-/// Most steps of a small transaction.
+/// Maximum number of steps in a small transaction.
 const SMALL_STEPS_MAX: usize = 2;
 /// The clients of [`Interface::SizedRegister`] give a kibibyte or more to the multiples of this.
 const LARGE_VALUES: u64 = 4;
 /// The part of the small operations that a run with large ones keeps.
 const SMALL_SHARE: f64 = 0.3;
-/// Most transactions that are joined to a large one.
+/// Maximum number of transactions that are joined into a large one.
 const JOINED_MAX: usize = 3;
 /// Characters that are added to a large piece of text. Each read has all pieces of its key.
 const PADDING: usize = 200;
 
-/// The generator of a workload with shares and sizes from this seed. That of a program stays as it is,
-/// because it may count on a completion for each of its operations.
+/// Wraps the generator of a workload, with shares and sizes from this seed. The generator of a user's program stays as
+/// it is, because it may count on a completion for each of its operations.
 pub(super) fn vary(
     generator: Box<dyn Generator>,
     workload: &'static Workload,
@@ -58,7 +59,7 @@ enum Sizes {
     Large,
 }
 
-/// A kind of operation. Transactions that only read are one of their own.
+/// A kind of operation. Read-only transactions count as a kind of their own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Kind {
     f: &'static str,
@@ -128,7 +129,8 @@ impl Varied {
     }
 }
 
-/// The share does not depend on the order in which the kinds first come.
+/// Picks the fraction of a kind's operations that is kept. It does not depend on the order in which the kinds first
+/// come.
 fn draw_share(workload: &Workload, effects: &Effects, kind: Kind, seed: u64) -> f64 {
     // A dropped write of these would leave a key that is read and never written.
     let writes_once = matches!(workload.interface, Interface::WriteOnce | Interface::Sequential);

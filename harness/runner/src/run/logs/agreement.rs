@@ -20,7 +20,7 @@ use crate::failure::AGREEMENT_PREFIX;
 
 /// Maximum number of keys in memory, about 100 MB.
 const KEYS_MAX: usize = 800_000;
-/// So many bits of its hash choose the file for a key that does not fit into memory.
+/// The number of hash bits that choose the spill file for a key that does not fit into memory.
 const PART_BITS: u32 = 6;
 /// Maximum length of a quoted log line, in characters.
 const LINE_MAX: usize = 190;

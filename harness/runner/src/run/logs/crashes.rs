@@ -25,11 +25,11 @@ use crate::failure::{CRASH, Failure, Signature, without_numbers};
 pub(in crate::run) const OF_NODES: &str = "node-failures.json";
 /// Lines at the end of a log in which the cause of an exit is looked for. Stack traces follow it.
 const LAST_LINES: usize = 5_000;
-/// Most other lines between a crash or a stack trace and the exit that belongs to it.
+/// Maximum number of other lines between a crash or a stack trace and the exit that belongs to it.
 const LAST_WORDS_MAX: usize = 5;
-/// Words by which one of these lines is an error of its own.
+/// Words that mark one of the last lines of a log as an error of its own.
 const ERROR_WORDS: [&str; 4] = ["error", "fail", "fatal", "cannot"];
-/// Most different crashes, and most different errors, that are listed for one node.
+/// Maximum number of distinct crashes, and of distinct errors, that are listed for one node.
 const FAILURES_MAX: usize = 32;
 
 pub(in crate::run) fn write_of_nodes(
@@ -143,7 +143,7 @@ impl ProcessLog<'_> {
         self.last_words(ABORTED).is_some_and(|it| excuses::gives_up(&it, expected, self.rules))
     }
 
-    /// Whether the process, or a child, has given up in that way at any time.
+    /// Whether the process, or a child, has given up on its failed disk at any time.
     pub(in crate::run) fn has_given_up(&self, expected: &Expected) -> bool {
         self.all().any(|it| causes(&it, ABORTED) && excuses::gives_up(&it, expected, self.rules))
     }
@@ -219,8 +219,8 @@ pub(in crate::run) struct CrashScanner {
 }
 
 impl CrashScanner {
-    /// Whether the log has got such a crash. The last entry counts from the call after its first line,
-    /// because the rest of the entry may excuse it.
+    /// Whether a crash that nothing can excuse has appeared in the log. The last entry counts only from the call after
+    /// its first line, because the rest of the entry may excuse it.
     pub(in crate::run) fn finds_crash(
         &mut self,
         log: &Path,

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub(in crate::run) struct Expected {
     /// Errors are expected here, because the node's disk has failed.
     pub(in crate::run) after_disk_faults: Vec<Range<u64>>,
-    /// The injected errors that excuse a crash in those parts, if its message quotes one.
+    /// The injected errors that excuse a crash in `after_disk_faults`, if its message quotes one.
     #[serde(skip)]
     pub(in crate::run) disk_errors: Vec<Errno>,
     /// The output of each process that has made an ordinary exit after a disk fault.
@@ -37,7 +37,7 @@ pub(in crate::run) struct ExpectedErrors {
     after_faults: Vec<Range<u64>>,
     /// See [`Expected::disk_errors`].
     pub(in crate::run) disk_errors: Vec<Errno>,
-    /// The offset since which the current process has outlived such errors.
+    /// The offset since which the current process has been running on after disk errors.
     outlived_since: Option<u64>,
     /// The offset at which each of the node's processes started.
     starts: Vec<u64>,

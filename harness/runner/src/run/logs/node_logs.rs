@@ -1,4 +1,4 @@
-//! Lines of the logs of nodes, for people.
+//! Formats lines from the logs of nodes for display.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -10,13 +10,13 @@ use tracer::RUN;
 
 use crate::failure::Failure;
 
-/// Most characters of a line around a crash.
+/// Maximum length of a line around a crash, in characters.
 const LINE_MAX: usize = 240;
 /// Stands between a crash and its function.
 pub(super) const RAISED_IN: &str = " [in ";
 /// Stands between the first line of a crash and the rest of its message.
 pub(super) const CONTINUED: &str = " | ";
-/// Most characters of a line in the sentence of a failure.
+/// Maximum length of a line in the sentence of a failure, in characters.
 pub(super) const SENTENCE_MAX: usize = 1_000;
 /// Stands between a run's folder and the name of a node in the paths of its files.
 const NODES: &str = "/nodes/";

@@ -42,11 +42,11 @@ use crate::run::process::overtime;
 
 /// Time for a node to exit by itself at the end of a run.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
-/// Time limit of an operator command.
+/// Time limit of an admin command.
 pub(in crate::run) const OPERATOR_TIMEOUT: Duration = Duration::from_secs(3);
 /// Pause between checks of a starting cluster.
 pub(in crate::run) const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// Pause between two attempts to set it up, each of which starts a program.
+/// Pause between two attempts to initialise the cluster, each of which starts a program.
 const INIT_INTERVAL: Duration = Duration::from_millis(250);
 
 /// For a node that ends with status 0 while it starts.
@@ -100,10 +100,10 @@ pub enum ClusterError {
 pub struct Cluster {
     platform: Arc<dyn Platform>,
     system: Arc<dyn Nodes>,
-    /// The same system, if it can be asked for the positions of its replicas.
+    /// The system under test, if it can be asked for the positions of its replicas.
     positions: Option<Arc<dyn System>>,
     nodes: Vec<NodeId>,
-    /// At least one; together they have all nodes.
+    /// The services of the cluster. There is at least one, and together they have all nodes.
     services: Arc<[Service]>,
     /// The nodes that clients talk to.
     served: Vec<NodeId>,
@@ -122,13 +122,13 @@ pub struct Cluster {
     upgraded: Mutex<BTreeSet<NodeId>>,
     /// Whether all nodes first start at other addresses than those at which they serve.
     moves: bool,
-    /// Whether they are still at those addresses.
+    /// Whether the nodes are still at the addresses of their first start.
     is_elsewhere: AtomicBool,
     /// Whether a fault has begun at an event.
     pub(in crate::run) had_triggered_fault: AtomicBool,
     /// Whether one node may hold the only copy of some data, so that its restart is like an outage of all.
     pub(in crate::run) may_have_single_copies: bool,
-    /// Whether a node was restarted while all were down, until the load hears of it.
+    /// Whether a node was restarted while all were down. Cleared once the load has been notified.
     had_outage: AtomicBool,
     /// The times at which the harness did an operator's part of a heal.
     pub(in crate::run) interventions: Mutex<Vec<std::time::Instant>>,
@@ -141,8 +141,8 @@ pub struct Cluster {
     /// The nodes that believed that they lead when all were last asked.
     known_leaders: Mutex<Vec<NodeId>>,
     known_positions: Mutex<BTreeMap<NodeId, u64>>,
-    lives: Mutex<BTreeMap<NodeId, restarts::Life>>,
-    /// Held while a policy starts a node, because several threads follow the policies.
+    lives: Mutex<BTreeMap<NodeId, restarts::ProcessUptime>>,
+    /// Held while a restart policy starts a node, because several threads apply the policies.
     restarting: Mutex<()>,
     /// For each node, the number of exits with an error after which its policy has started it.
     covered_exits: Mutex<BTreeMap<NodeId, u64>>,
@@ -246,7 +246,7 @@ impl Cluster {
         Cluster { moves, ..self }
     }
 
-    /// Tells the tracer something, if the nodes run in a simulation.
+    /// Sends a request to the tracer, if the nodes run in a simulation.
     pub(in crate::run) fn tell_world(&self, request: &Request) {
         if self.platform.name() == "sealed" {
             // A world that does not answer has ended.
@@ -329,7 +329,7 @@ impl Cluster {
         }
     }
 
-    /// Takes a follower's vote, and gives it back.
+    /// Demotes a follower, and promotes it again.
     async fn change_a_member(&self) -> Result<(), String> {
         let admin = self.admin("change a member").map_err(|error| error.to_string())?;
         let statuses = self.statuses().await;
@@ -409,7 +409,7 @@ impl Cluster {
         self.known_leaders.lock().clone()
     }
 
-    /// The log positions that the nodes told at that time.
+    /// The log positions that the nodes reported when all were last asked.
     pub(in crate::run) fn known_positions(&self) -> MutexGuard<'_, BTreeMap<NodeId, u64>> {
         self.known_positions.lock()
     }
@@ -608,7 +608,7 @@ impl Cluster {
         self.platform.process().flush_log(node);
     }
 
-    /// If the length is unknown, errors are expected in no part of the log, or in its whole rest.
+    /// The length of a node's log. If it is unknown, errors are expected in no part of the log, or in its whole rest.
     fn log_length(&self, node: NodeId) -> u64 {
         self.flush_log(node);
         std::fs::metadata(self.log(node)).map_or(u64::MAX, |log| log.len())

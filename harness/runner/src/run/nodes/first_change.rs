@@ -12,7 +12,7 @@ use super::cluster::{OPERATOR_TIMEOUT, POLL_INTERVAL};
 /// Time limit of both steps together.
 const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Takes the vote of a node in the first group, and gives it back.
+/// Demotes a node in the first group, and promotes it again.
 pub(in crate::run) async fn demote_and_promote(
     admin: &dyn Admin,
     nodes: &BTreeMap<NodeId, SocketAddr>,

@@ -62,7 +62,7 @@ pub(in crate::run) async fn read(
     systems::ask_all(nodes, timeout, |address| system.member_lists(address)).await
 }
 
-/// Whether every node has told a list, and those of each group are at one position.
+/// Whether every node has reported a list of members, and the lists of each group are at one position.
 fn are_level(lists: &Lists) -> bool {
     let mut positions = BTreeMap::new();
     let is_level =

@@ -16,7 +16,7 @@ use workloads::checker::{Check, Verdict};
 pub(in crate::run) const NAME: &str = crate::failure::REPLICAS;
 /// Time limit for reading one state.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Time after which nodes that have told no state are not asked again.
+/// Time after which nodes that have reported no state are not asked again.
 const RETRY_TIME: Duration = Duration::from_secs(10);
 /// Attempts to find all nodes at one revision, and the pause between two.
 const ATTEMPTS: u32 = 10;

@@ -24,7 +24,7 @@ const SETTLE: Duration = Duration::from_millis(200);
 /// why it did not become the leader.
 type Round = Result<(usize, usize), String>;
 
-/// Makes the reads. The history has their results; the check tells whether they were made.
+/// Executes the final reads under each leader. The history has their results; the check tells whether they were made.
 pub(in crate::run) async fn read(
     system: &dyn System,
     cluster: &Cluster,

@@ -1,4 +1,4 @@
-//! Begins the episodes of a run, and judges the cluster after each while the operations go on.
+//! Begins the episodes of a run, and checks the cluster's recovery after each while the operations go on.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -56,7 +56,7 @@ impl<'a> EpisodeWatch<'a> {
         }
     }
 
-    /// The part that the dispatcher serves.
+    /// The proof of service, for which the dispatcher sends the operations.
     pub(in crate::run) fn proof(&self) -> Arc<ProofUnderLoad> {
         self.proof.clone()
     }
@@ -173,7 +173,7 @@ impl<'a> EpisodeWatch<'a> {
     }
 }
 
-/// Decides each episode when it is due. Returns the time by which the last episode was postponed.
+/// Begins or skips each episode at its scheduled time. Returns the time by which the last episode was postponed.
 async fn begin_episodes(
     sequence: &Sequence,
     proof: &ProofUnderLoad,

@@ -20,7 +20,7 @@ use crate::run::load::runner::{Dispatcher, RunnerError};
 use crate::run::prepare::resolved::ResolvedRun;
 
 const NAME: &str = report::checklist::FINAL_READS;
-/// Least number of repetitions. There are more if that is needed to reach every node.
+/// Minimum number of repetitions. There are more if that is needed to reach every node.
 const REPETITIONS_MIN: usize = 3;
 /// Pause after a repetition in which no read succeeded, such as during an election.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -31,12 +31,12 @@ const TEXT_MAX: usize = 200;
 pub(super) struct Unread {
     /// The check `final-reads` of each workload.
     pub(super) checks: Vec<Check>,
-    /// Those that the system has refused for the whole limit.
+    /// A failure for each final operation that the system has refused for the whole limit.
     pub(super) failures: Vec<Failure>,
 }
 
-/// Makes the last operations on a cluster that has recovered. Without a limit they are repeated only a
-/// few times, and give no failure.
+/// Executes the final operations on a cluster that has recovered. Without a limit they are repeated only a few times,
+/// and give no failure.
 pub(super) async fn read(
     dispatcher: &mut Dispatcher,
     parts: &[Part],
@@ -52,7 +52,7 @@ pub(super) async fn read(
     Ok(Unread { checks, failures: BTreeMap::from_iter(by_signature).into_values().collect() })
 }
 
-/// Makes only the reads among them, before a write can replace what a restart has lost.
+/// Executes only the reads among the final operations, before a write can replace what a restart has lost.
 pub(super) async fn read_first(
     dispatcher: &mut Dispatcher,
     options: &ResolvedRun,
@@ -69,8 +69,7 @@ pub(super) async fn read_first(
     run(dispatcher, planned, &options.parts, nodes, Duration::ZERO).await.map(drop)
 }
 
-/// Makes these operations of each worker, and repeats the reads that fail. Returns the rest of each
-/// workload.
+/// Executes these operations of each worker, and repeats the reads that fail. Returns the rest of each workload.
 async fn run(
     dispatcher: &mut Dispatcher,
     planned: Vec<Vec<Invocation>>,
@@ -110,7 +109,7 @@ async fn run(
     Ok(all)
 }
 
-/// Makes these operations of each worker, and notes their outcomes.
+/// Executes these operations of each worker, and records their outcomes.
 async fn run_once(
     dispatcher: &mut Dispatcher,
     operations: Vec<Vec<Invocation>>,
@@ -129,7 +128,7 @@ async fn run_once(
 struct FinalReads {
     /// Whether the workload is not built in. Its operations then count by function and key.
     is_own: bool,
-    /// Reads that any client can repeat, and the operations of an own workload. Each must succeed once.
+    /// Reads that any client can repeat, and the operations of a custom workload. Each must succeed once.
     missing: BTreeMap<ReadId, MissingRead>,
     /// Polls and watches, of which one operation must succeed, with their last errors.
     missing_functions: BTreeMap<&'static str, Option<String>>,
@@ -146,7 +145,7 @@ struct ReadId {
 
 struct MissingRead {
     invocation: Invocation,
-    /// The first worker that had it.
+    /// The first worker that attempted the read.
     worker: usize,
     error: Option<String>,
 }
@@ -187,8 +186,8 @@ impl FinalReads {
         FinalReads { planned: reads.missing.len(), ..reads }
     }
 
-    /// The argument of an own operation is drawn anew each time. Without a key, that of a read may
-    /// name its keys.
+    /// The identity of a final operation. The argument of a custom workload's operation is drawn anew each time.
+    /// Without a key, the argument of a read may name its keys.
     fn id(&self, f: &str, key: &Option<Value>, value: &Value) -> ReadId {
         let names_keys = !self.is_own || key.is_none() && f == "txn" && only_reads(f, value);
         let value = if names_keys { value.clone() } else { Value::Null };

@@ -42,7 +42,7 @@ const HISTORY_READS: usize = 2_000;
 const POLL: Duration = Duration::from_millis(250);
 /// Time for a client to connect.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
-/// A single node gets twice the time of a failover, and this time, to show that it can serve alone.
+/// A single node gets twice the time of a failover, plus this time, to show that it can serve alone.
 const ALONE_MIN: Duration = Duration::from_secs(1);
 const SUMMARY: &str = "the nodes may not have formed one cluster";
 const JOIN_HINT: &str = "if nodes join the first node, write `wait-for-first = true` in [node]";
@@ -56,11 +56,11 @@ struct ReadsWithData {
     latest: Vec<Invocation>,
     /// The node that answered the latest read.
     last_node: NodeId,
-    /// The nodes that equal results link to that node.
+    /// The nodes that are linked to `last_node` by equal results.
     sharing: BTreeSet<NodeId>,
 }
 
-/// May kill nodes. With `--hold` they are started again.
+/// The check `cluster`. May kill nodes. With `--hold` they are started again.
 pub(crate) async fn check(
     system: &dyn System,
     cluster: &Cluster,
@@ -185,7 +185,7 @@ impl Probe<'_> {
         self.stop.requested() || overtime::is_over(began, self.limit())
     }
 
-    /// Makes the latest reads on each node that runs.
+    /// Repeats the latest reads on each node that runs.
     async fn read_all(&mut self) -> BTreeMap<NodeId, Answers> {
         let Some(ReadsWithData { workload, latest, .. }) = &self.reads else {
             return BTreeMap::new();
@@ -286,7 +286,8 @@ impl Probe<'_> {
         reads.zip(answers).any(|(read, it)| it.as_ref().is_ok_and(|it| is_data(&read.value, it)))
     }
 
-    /// Step 4. The error says what was seen instead.
+    /// Step 4: kills one leader after the other, and checks that the new leaders return data. The error says what was
+    /// seen instead.
     async fn fail_over(&mut self) -> Result<String, String> {
         let mut running = self.cluster.served().to_vec();
         let (nodes, first) = (running.len(), self.leader);
@@ -392,7 +393,7 @@ async fn read(
     }
 }
 
-/// Such as `n2 returns other data (null)`.
+/// Describes a node's answers, such as `n2 returns other data (null)`.
 fn describe((node, answers): (&NodeId, &Answers)) -> String {
     const TEXT_MAX: usize = 80;
     let (what, detail) = match answers.first() {

@@ -30,7 +30,7 @@ use super::{
 use crate::failure::Failure;
 use crate::run::World;
 use crate::run::judging::test_commands;
-use crate::run::load::following::Following;
+use crate::run::load::following::LeaderFollowing;
 use crate::run::load::recorder::{HistoryRecorder, Recorder};
 use crate::run::load::runner::RunnerError;
 use crate::run::load::runner::{
@@ -56,7 +56,7 @@ use crate::run::watchers::log_watch::LogWatch;
 use crate::run::watchers::memory_watch::watch_memory;
 use crate::run::watchers::replica_watch::ReplicaWatch;
 use crate::run::watchers::resource_watch::ResourceWatch;
-use crate::run::watchers::role_watch::{RoleWatch, ToldLeaders};
+use crate::run::watchers::role_watch::{ReportedLeaders, RoleWatch};
 
 /// The recorded data of a run.
 pub struct Recorded {
@@ -77,7 +77,7 @@ pub struct Setting<'a> {
     pub run_folder: &'a RunFolder,
 }
 
-/// Makes the phases on a cluster that serves.
+/// Executes phases 2 to 4 on a cluster that serves.
 pub async fn record(
     Setting { options, chosen, run_folder }: Setting<'_>,
     system: &Arc<dyn System>,
@@ -107,7 +107,12 @@ pub async fn record(
     let follows = adapter_file.follows_leader() && spec.read_mode == ReadMode::Linearizable;
     let following = follows.then(|| {
         let has_spares = scheduler.have_spares();
-        Arc::new(Following::new(cluster.clone(), system.clone(), workloads.clone(), has_spares))
+        Arc::new(LeaderFollowing::new(
+            cluster.clone(),
+            system.clone(),
+            workloads.clone(),
+            has_spares,
+        ))
     });
     let factory: ClientFactory = match following.clone() {
         Some(following) => Arc::new(move |slot| following.client(slot)),
@@ -145,8 +150,11 @@ pub async fn record(
     if spec.first_start == FirstStart::Synced {
         cluster.disks().for_each(|(_, disk)| disk.sync_file_system(&|| true));
     }
-    let leaders =
-        if awaits_leader(&options.plan) { Some(ToldLeaders::tell(cluster).await) } else { None };
+    let leaders = if awaits_leader(&options.plan) {
+        Some(ReportedLeaders::tell(cluster).await)
+    } else {
+        None
+    };
     let sequence = Arc::new(if spec.episodes {
         Sequence::in_episodes(&options.plan, options.ending())
     } else {
@@ -561,7 +569,7 @@ fn note_left_out(options: &ResolvedRun, kinds: &[&str]) {
     }
 }
 
-/// The run could not be made, or its report could not be written.
+/// The run could not be executed, or its report could not be written.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
     /// The results folder could not be created.

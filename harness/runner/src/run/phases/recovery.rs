@@ -22,7 +22,7 @@ use workloads::history::Event;
 
 use super::final_reads;
 use crate::failure::{Failure, sentences};
-use crate::run::load::proof_of_service::{ProofOfService, Proved};
+use crate::run::load::proof_of_service::{ProofOfService, ProofOutcome};
 use crate::run::load::proof_under_load::ProofUnderLoad;
 use crate::run::load::runner::{Dispatcher, RunnerError};
 use crate::run::nodes::cluster::Cluster;
@@ -32,9 +32,9 @@ use crate::run::process::overtime;
 
 /// Pause between recovery probes of one node.
 const POLL: Duration = Duration::from_millis(50);
-/// The same for probes that start a program.
+/// Pause between recovery probes that start a program.
 const COMMAND_INTERVAL: Duration = Duration::from_millis(500);
-/// Least time for a probe, so that no node fails it only because earlier steps have used up the limit.
+/// Minimum time for a probe, so that no node fails it only because earlier steps have used up the limit.
 const PROBE_MIN: Duration = Duration::from_secs(1);
 
 /// The result of the wait for a cluster.
@@ -96,12 +96,12 @@ pub(in crate::run) async fn measure(
         // The probes may have taken the last free sessions, so the workload gets the longer limit.
         let limit = options.recovery_limit().saturating_sub(time);
         let proof = proof_of_service(options, cluster, dispatcher.events());
-        let Proved { gaps, took } = dispatcher.run_recovery(proof, limit).await?;
+        let ProofOutcome { gaps, took } = dispatcher.run_recovery(proof, limit).await?;
         recovery.failures = gaps;
         time += took;
         if let Some(faults) = faults.filter(|_| recovery.failures.is_empty()) {
             let left = options.recovery_limit().saturating_sub(time);
-            let Proved { gaps, took } = dispatcher.await_level(faults, left).await?;
+            let ProofOutcome { gaps, took } = dispatcher.await_level(faults, left).await?;
             recovery.failures = gaps;
             time += took;
         }
@@ -203,7 +203,7 @@ pub(super) async fn allow_more_time(
     Ok(())
 }
 
-/// The wait counts only up to the last start that a node has needed.
+/// Waits until the nodes stay up. The wait counts for the recovery only up to the last start that a node has needed.
 async fn await_stability(
     system: &dyn System,
     cluster: &Cluster,
@@ -226,7 +226,7 @@ async fn await_stability(
     }
 }
 
-/// The same after an episode, while the operations go on.
+/// Like [`measure`], but after an episode, while the operations go on.
 pub(in crate::run) async fn measure_under_load(
     system: &dyn System,
     cluster: &Cluster,
@@ -244,7 +244,7 @@ pub(in crate::run) async fn measure_under_load(
         cluster.note_serving();
         let left = options.recovery_limit().saturating_sub(time).max(PROBE_MIN);
         let proof = |events: &[Event]| proof_of_service(options, cluster, events);
-        let Proved { gaps, took } = under_load.prove(proof, left).await;
+        let ProofOutcome { gaps, took } = under_load.prove(proof, left).await;
         recovery.failures = gaps;
         time += took;
         if time > limit {

@@ -1,4 +1,4 @@
-//! The check `terms`: a term has at most one leader (Election Safety, metric 3 of the Raft paper). Pure.
+//! The check `terms`: a term has at most one leader (Election Safety, figure 3 of the Raft paper). Pure.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -39,8 +39,8 @@ pub(in crate::run) fn count(samples: &[RoleSample]) -> Result<usize, Conflict> {
     Ok(leaders.len())
 }
 
-/// `are_true` is the field `true-terms` of the adapter file. If it is missing, only two nodes that lead one
-/// term at the same time raise the question.
+/// The check `terms`. `are_true` is the field `true-terms` of the adapter file, which says that a term has at most one
+/// leader. If it is missing, only two nodes that lead one term at the same time raise the question.
 pub fn check(samples: &[RoleSample], are_true: Option<bool>) -> Check {
     let valid = |summary: String| Check::new(TERMS, Verdict::Valid, summary);
     if are_true != Some(true) {

@@ -19,7 +19,7 @@ use crate::run::nodes::cluster::Cluster;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::spec::FirstStart;
 
-/// Most folders that are named.
+/// Maximum number of folders that are named.
 const FOLDERS_MAX: usize = 3;
 /// Longest list of folders, in characters.
 const TEXT_MAX: usize = 200;

@@ -1,4 +1,4 @@
-//! Decides which faults and runs a described system can have.
+//! Decides which faults and runs the system of an adapter file supports.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,33 +15,33 @@ use crate::run::{RunSpec, read_only};
 use crate::scenario::Scenario;
 use crate::usage::BadUsage;
 
-/// Least time between two comparisons of the replicas.
+/// Minimum time between two comparisons of the replicas.
 const COMPARISON_MIN: Duration = Duration::from_millis(100);
 
 /// A fault that needs a command of `[operators]`.
-struct OperatorFault {
+struct AdminCommandFault {
     kind: &'static FaultKind,
     operator: Operator,
     reason: &'static str,
 }
 
-const OPERATOR_FAULTS: [OperatorFault; 4] = [
-    OperatorFault {
+const OPERATOR_FAULTS: [AdminCommandFault; 4] = [
+    AdminCommandFault {
         kind: &MEMBERSHIP,
         operator: Operator::Members,
         reason: "it needs operators.members in the adapter file",
     },
-    OperatorFault {
+    AdminCommandFault {
         kind: &WIPE,
         operator: Operator::Members,
         reason: "it needs operators.members in the adapter file",
     },
-    OperatorFault {
+    AdminCommandFault {
         kind: &TRANSFER,
         operator: Operator::Transfer,
         reason: "it needs operators.transfer in the adapter file",
     },
-    OperatorFault {
+    AdminCommandFault {
         kind: &SNAPSHOT,
         operator: Operator::Snapshot,
         reason: "it needs operators.snapshot in the adapter file",
@@ -97,7 +97,7 @@ pub fn note_omitted_faults(kinds: &[&FaultKind]) {
     }
 }
 
-/// The reason why the system of a run cannot have it, on one line; none if it can.
+/// The reason why the system does not support this run, on one line. `None` if it does.
 pub fn refusal(spec: &RunSpec) -> Option<String> {
     ResolvedRun::resolve(spec.clone()).err().map(|BadUsage(reason)| reason.replace('\n', "; "))
 }
@@ -144,7 +144,7 @@ pub fn without_operations(
     )))
 }
 
-/// Refuses steps with a `[[fault]]` that the adapter file does not have in this world.
+/// Refuses steps with a `[[fault]]` that the adapter file does not have in this execution mode.
 pub(super) fn check_commands(run: &ResolvedRun) -> Result<(), String> {
     let adapter_file = run.adapter_file();
     let faults = adapter_file.own_faults();

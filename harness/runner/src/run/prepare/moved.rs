@@ -9,7 +9,7 @@ use systems::Adapter;
 use crate::run::RunSpec;
 use crate::scenario::{self, Options, Scenario};
 
-/// The same run with the paths that the files of its scenario have now.
+/// `spec` with the paths that the files of its scenario have now.
 pub fn followed(spec: RunSpec) -> RunSpec {
     let read = spec.scenario.clone().and_then(|path| Some((Scenario::read(&path).ok()?, path)));
     match read {
@@ -18,7 +18,7 @@ pub fn followed(spec: RunSpec) -> RunSpec {
     }
 }
 
-/// The same for a run whose options were `recorded` in the file `origin`.
+/// Like `followed`, for a run whose options were `recorded` in the file `origin`.
 pub fn followed_from(mut spec: RunSpec, recorded: &Options, origin: &Path) -> RunSpec {
     let Some(before) = recorded.get("adapter").map(PathBuf::from) else { return spec };
     if spec.adapter.as_ref() == Some(&before) && !before.exists() {
@@ -91,14 +91,14 @@ struct Move<'a> {
 }
 
 impl Move<'_> {
-    /// By two paths of its adapter file. None if it has stayed in its folder.
+    /// Derives the move from the old and the new path of the adapter file. `None` if it has stayed in its folder.
     fn between<'a>(before: &'a Path, now: &Path) -> Option<Move<'a>> {
         let mut folders = before.ancestors().zip(now.ancestors()).skip(1);
         let (from, to) = folders.find(|(from, to)| from.file_name() != to.file_name())?;
         from.is_absolute().then(|| Move { from, to: to.to_owned() })
     }
 
-    /// A path stays as it is unless the new checkout has that file.
+    /// Moves a path to the new checkout. It stays as it is unless the new checkout has that file.
     fn applied_to(&self, path: &str) -> String {
         let moved = Path::new(path).strip_prefix(self.from).map(|below| self.to.join(below));
         let moved = moved.ok().filter(|moved| moved.exists());

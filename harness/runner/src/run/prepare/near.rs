@@ -16,7 +16,7 @@ use crate::scenario::{self, Step, triggered_at};
 use crate::usage::{BadUsage, duration};
 
 const MISSED: &str = "the fault may have missed the bug; name an event that the system has now";
-/// A replaced step waits from so long before the time at which it once began.
+/// A replaced step starts to wait this long before the time at which it once began.
 const LEAD: Duration = Duration::from_millis(20);
 
 /// A step, with its time of `--near` if it waits for an event.

@@ -13,7 +13,7 @@ use crate::run::{RunSpec, World};
 use crate::scenario::{self, Setting, Step};
 use crate::usage::BadUsage;
 
-/// The interval of a run that has none and cannot be paced, and the shortest interval.
+/// The interval of a run that has none and cannot use adaptive timing. Below: the shortest interval.
 const INTERVAL: Duration = Duration::from_secs(9);
 const INTERVAL_MIN: Duration = Duration::from_secs(2);
 
@@ -60,8 +60,8 @@ pub(super) fn written_plan(
     scenario::planned(steps, &setting).map_err(|error| BadUsage(error.to_string()))
 }
 
-/// Whether the options leave the times of faults to the system's reactions. The others have their own rules
-/// for these times.
+/// Whether the options allow adaptive timing, in which the system's reactions decide the times of faults. Other runs
+/// have their own rules for these times.
 pub(super) fn allows_pace(spec: &RunSpec) -> bool {
     spec.interval.is_zero()
         && spec.program != Program::Swarm

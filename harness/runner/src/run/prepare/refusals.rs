@@ -23,7 +23,7 @@ pub fn check(spec: &RunSpec, adapter_file: &Adapter) -> Result<(), BadUsage> {
     Ok(())
 }
 
-/// Refuses files that a run needs in a folder which the world has for itself.
+/// Refuses files that a run needs in a folder which the simulation replaces with its own.
 pub(in crate::run) fn check_visible<'a>(
     paths: impl Iterator<Item = &'a Path>,
     places: &tracer::FixedPlaces,
@@ -48,7 +48,7 @@ fn check_adapter_file(adapter_file: &Adapter) -> Result<(), BadUsage> {
     )))
 }
 
-/// Refuses a recorded run of the real world.
+/// Refuses a recorded run that was not simulated.
 pub fn check_run(folder: &Path, info: &RunInfo) -> Result<(), BadUsage> {
     if info.world == World::Sealed.to_string() {
         return Ok(());

@@ -38,7 +38,7 @@ const RATE_MIN: f64 = 0.001;
 const RATE_MAX: f64 = 1e6;
 /// Longest list of faults in the name of a run's folder; a file name is limited to 255 bytes.
 const FAULT_NAMES_MAX: usize = 120;
-/// The same for a list of workloads.
+/// Maximum length of the list of workloads in the name of a run's folder.
 const WORKLOAD_NAMES_MAX: usize = 60;
 /// The time before the time limit at which the fault of `--ending` begins, and its length.
 pub const ENDING_LEAD: Duration = Duration::from_millis(600);
@@ -56,7 +56,7 @@ pub struct ResolvedRun {
     pub parts: Vec<Part>,
     /// The kinds of fault.
     pub faults: Vec<&'static FaultKind>,
-    /// Whether they were asked for as `all`, of which a run draws as many as fit.
+    /// Whether the faults were requested as `all`, of which a run draws as many as fit.
     pub all_faults: bool,
     /// The planned faults, drawn or from a scenario.
     pub plan: Vec<PlannedFault>,
@@ -94,8 +94,8 @@ impl ResolvedRun {
         Ok(run)
     }
 
-    /// The same for the run that this process makes, whose PATH it sets. Must be called while the
-    /// process has one thread.
+    /// Like `resolve`, for the run that this process executes, and also sets this process's PATH. Must be called while
+    /// the process has one thread.
     pub fn resolve_own(spec: RunSpec) -> Result<ResolvedRun, BadUsage> {
         let spec = super::moved::followed(spec);
         let Some(folders) = &spec.search_path else { return ResolvedRun::resolve(spec) };
@@ -280,7 +280,7 @@ impl ResolvedRun {
         self.spec.settle.or(self.adapter_file().settle())
     }
 
-    /// The workloads that are judged only by `set-full`, which allows an element to appear late.
+    /// The workloads that are checked only by `set-full`, which allows an element to appear late.
     pub(in crate::run) fn parts_with_late_elements(&self) -> impl Iterator<Item = &Part> {
         self.parts.iter().filter(|part| {
             let expectations = part.expectations();
@@ -302,7 +302,7 @@ impl ResolvedRun {
         self.spec.time_limit + self.episode_timeout() * self.plan.len() as u32
     }
 
-    /// The part of it that only a node without a free session gets.
+    /// The part of the recovery limit that only a node without a free session gets.
     pub(in crate::run) fn refusal_time(&self) -> Duration {
         self.setup.as_ref().map_or(Duration::ZERO, processes::refusal_time)
     }
@@ -450,8 +450,8 @@ fn parts(
     Ok(all.map(|((&workload, &promise), clients)| Part { workload, promise, clients }).collect())
 }
 
-/// The guarantees by which the run is judged: those of the workload, unless the user or the system
-/// names another property.
+/// The guarantees against which the run is checked: those of the workload, unless the user or the system names another
+/// property.
 fn promise(
     spec: &RunSpec,
     workload: &Workload,

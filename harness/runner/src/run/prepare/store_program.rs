@@ -18,7 +18,7 @@ struct StoreProgram {
     subcommand: &'static str,
 }
 
-/// A folder is searched in this order.
+/// The programs that contain the store, in the order in which a folder is searched for them.
 const PROGRAMS: [StoreProgram; 4] = [
     StoreProgram { name: "breakwater-server", subcommand: SERVE },
     StoreProgram { name: "server", subcommand: SERVE },
@@ -76,7 +76,8 @@ fn file(given: &Path) -> Option<PathBuf> {
     PROGRAMS.iter().find_map(|program| systems::program_in(given, program.name))
 }
 
-/// The file may have been renamed, so the name is taken from a version such as `server 0.1.0`.
+/// The subcommand that runs a node. The file may have been renamed, so the program is identified by a version such as
+/// `server 0.1.0`.
 fn subcommand(version: &str) -> Option<&'static str> {
     let reported = version.split_whitespace().next()?;
     PROGRAMS.iter().find(|program| program.name == reported).map(|program| program.subcommand)

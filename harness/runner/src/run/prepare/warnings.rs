@@ -23,7 +23,7 @@ pub fn options_without_effect(run: &ResolvedRun) -> Vec<&'static str> {
     changed
 }
 
-/// The sentence about such an option.
+/// The warning about an option that has no effect.
 pub fn warning(run: &ResolvedRun, option: &str) -> String {
     format!("--{option} has no effect on the system {}", run.adapter_file().name())
 }

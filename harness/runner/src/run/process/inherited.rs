@@ -7,7 +7,8 @@ use platform::own_process::own_binary;
 
 use crate::run::RunSpec;
 
-/// No proxy can be reached from the nodes' network. The names count in upper case too.
+/// The proxy variables, which are removed because no proxy can be reached from the nodes' network. The names count in
+/// upper case too.
 const PROXY_VARIABLES: [&str; 6] =
     ["all_proxy", "ftp_proxy", "grpc_proxy", "http_proxy", "https_proxy", "no_proxy"];
 

@@ -1,4 +1,4 @@
-//! The process that makes a run: its start, its signals and its command line.
+//! The process that executes a run: its start, its signals and its command line.
 
 pub mod inherited;
 pub mod overtime;

@@ -19,9 +19,9 @@ use parking_lot::Mutex;
 
 use crate::host;
 
-/// A night sets this variable to the path of the request file.
+/// The environment variable in which a campaign passes the path of the file that requests extra time.
 pub const VARIABLE: &str = "BREAKWATER_OVERTIME_FILE";
-/// A limit grows by at most so many times its length, because busy nodes also wait for each other.
+/// A limit grows by at most this many times its length, because busy nodes also wait for each other.
 pub const EXTRA_LIMITS: u32 = 2;
 const INTERVAL: Duration = Duration::from_millis(500);
 const SAMPLES_MAX: usize = 20_000;
@@ -35,7 +35,7 @@ struct Sample {
     waited: Duration,
 }
 
-/// Begins to measure, if a night has started this run.
+/// Begins to measure the waiting time for processors, if a campaign has started this run.
 pub(in crate::run) fn measure() {
     if std::env::var_os(VARIABLE).is_some_and(|path| REQUEST.set(path.into()).is_ok()) {
         std::thread::spawn(sample_until_exit);
@@ -93,14 +93,14 @@ fn with_extra_time(samples: &VecDeque<Sample>, began: Instant, limit: Duration) 
     allowed.min(limit * (1 + EXTRA_LIMITS))
 }
 
-/// The same for a wait that is still going on. Once its `limit` has passed, the other runs are paused.
+/// Like `allowed`, for a wait that is still going on. Once its `limit` has passed, the other runs are paused.
 pub(in crate::run) fn extend(began: Instant, limit: Duration) -> Duration {
     // Without the file the other runs go on, and their load is measured too.
     let _ = REQUEST.get().filter(|_| began.elapsed() >= limit).map(fs::File::create);
     allowed(began, limit)
 }
 
-/// Lets the other runs of the night go on.
+/// Lets the other runs of the campaign go on.
 pub(in crate::run) fn end() {
     // Most runs have not made the file.
     let _ = REQUEST.get().map(fs::remove_file);

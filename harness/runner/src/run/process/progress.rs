@@ -15,7 +15,7 @@ pub struct Progress<'a> {
     pub elapsed: Duration,
     /// All events so far.
     pub events: &'a [Event],
-    /// Adapter files of the active faults.
+    /// Descriptions of the active faults.
     pub faults: &'a [String],
 }
 

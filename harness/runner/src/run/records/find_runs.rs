@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 /// Depth of the search for runs. A suite's runs are at the fifth level.
 const DEPTH_MAX: usize = 6;
-/// Most runs that are listed.
+/// Maximum number of runs that are listed.
 const RUNS_MAX: usize = 20_000;
 
 /// Finds the folders of runs in `root`, or `root` itself, sorted by path. Symbolic links are not

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The file that marks the folder of a night, with the time at which the folder was created.
+/// The file that marks the folder of a campaign, with the time at which the folder was created.
 pub const CREATED: &str = "created.json";
 
 /// The folder of a run cannot be created.

@@ -25,7 +25,7 @@ impl SimulatedDevice {
 }
 
 impl Device for SimulatedDevice {
-    /// Nothing caches the files, so the disk stays mounted.
+    /// Does nothing: no cache holds the files, so the disk stays mounted.
     fn mount(&self) -> Result<(), PlatformError> {
         Ok(())
     }

@@ -19,7 +19,7 @@ pub fn is_inside() -> bool {
     requests::send::<Counters>(&Request::Counters).is_ok()
 }
 
-/// Makes the run, and leaves what was recorded in its folder.
+/// Executes the run, and leaves what was recorded in its folder.
 pub async fn run(options: ResolvedRun) -> Result<Tally, RunError> {
     let stop = Stop::listen()?.with_branches()?;
     let chosen = platform_inside(&options);

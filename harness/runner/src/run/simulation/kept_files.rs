@@ -23,7 +23,7 @@ use platform::{output, own_process};
 use tracer::Snapshot;
 
 use super::places;
-use super::repetition::{self, Maker};
+use super::repetition::{self, HarnessBuild};
 use crate::run::records::run_folder::CREATED;
 use crate::run::records::{KEPT_FILES, KEPT_FILES_POOL};
 
@@ -68,7 +68,7 @@ pub(super) fn keep(run: &Path, out: &Path) -> anyhow::Result<()> {
     written
 }
 
-/// The folder through which the night above this path shares its files, or else the runs below `out`.
+/// The folder through which the campaign above this path shares its files, or else the runs below `out`.
 fn pool_of(path: &Path, out: &Path) -> PathBuf {
     path.ancestors().find(|it| it.join(CREATED).exists()).unwrap_or(out).join(KEPT_FILES_POOL)
 }
@@ -77,8 +77,8 @@ pub fn is_content(file: &Path) -> bool {
     file.parent().is_some_and(|folder| folder.ends_with(KEPT_FILES)) && !file.ends_with(TREE)
 }
 
-/// Copies a file to a path that ends with its hash, unless a run or a night above that path has the bytes.
-/// Outside of a night, the runs below `out` share their files.
+/// Copies a file to a path that ends with its hash, unless a run or a campaign above that path has the bytes. Outside
+/// of a campaign, the runs below `out` share their files.
 pub fn store(source: &Path, target: &Path, out: &Path) -> anyhow::Result<()> {
     let hash = target.file_name().unwrap_or_default();
     let store = || -> io::Result<()> {
@@ -109,8 +109,8 @@ pub fn store(source: &Path, target: &Path, out: &Path) -> anyhow::Result<()> {
     store().with_context(|| format!("cannot copy {}", source.display()))
 }
 
-/// Lets this process and its runs see the kept files of a run, if the machine differs. From then on only writes
-/// to the run's folder reach the machine. `description` is the path that the run's adapter file has now.
+/// Lets this process and its runs see the kept files of a run, if the machine differs. From then on only writes to the
+/// run's folder reach the machine. `adapter_file` is the path that the run's adapter file has now.
 pub fn restore(run: &Path, adapter_file: Option<&Path>) -> anyhow::Result<()> {
     let real = run.canonicalize()?;
     let folder = real.join(KEPT_FILES);
@@ -122,7 +122,7 @@ pub fn restore(run: &Path, adapter_file: Option<&Path>) -> anyhow::Result<()> {
     if repetition::changes(run, adapter_file).is_empty() && !snapshot.needs_more_than_files() {
         return Ok(());
     }
-    if repetition::maker(run) == Maker::Another {
+    if repetition::maker(run) == HarnessBuild::Another {
         // This build may need a newer C library.
         let own = places::libraries();
         snapshot.leave_out(&|path| {

@@ -44,7 +44,7 @@ use crate::run::spec::search_path;
 use crate::run::{self, Finished, Recorded};
 use crate::scenario::{LIMIT, Scenario, Step};
 
-/// Facts about the world, in the folder of the run.
+/// The file with facts about the simulation, in the folder of the run.
 pub const WORLD: &str = "world.json";
 /// The scenario for the harness inside. It lacks the steps at events, so that they change nothing
 /// before they begin, unless the run has episodes or dependent steps.
@@ -56,7 +56,7 @@ const MORE_TIME: Duration = Duration::from_secs(600);
 /// Lines of the output that are printed if the harness inside fails.
 const OUTPUT_LINES: usize = 12;
 
-/// Makes one run in a simulation. Must be called while the process has one thread.
+/// Executes one run in a simulation. Must be called while the process has one thread.
 pub fn run(options: &ResolvedRun) -> anyhow::Result<Option<Finished>> {
     resources::limits::raise(resources::limits::FILES)?;
     let mut options = options.clone();
@@ -98,7 +98,7 @@ pub fn run(options: &ResolvedRun) -> anyhow::Result<Option<Finished>> {
     }
 }
 
-/// A run whose world has ended, and that is not judged yet.
+/// A run whose simulation has ended, and that is not checked yet.
 struct Made {
     run_folder: RunFolder,
     info: RunInfo,
@@ -106,9 +106,9 @@ struct Made {
     data: NodeData,
 }
 
-/// Runs the world. None if it was stopped before its nodes served.
+/// Runs the simulation. `None` if it was stopped before its nodes served.
 fn make(options: &ResolvedRun) -> anyhow::Result<Option<Made>> {
-    let Some(Traced { run_folder, info, data }) = trace(options)? else {
+    let Some(EndedSimulation { run_folder, info, data }) = trace(options)? else {
         return Ok(None);
     };
     let folder = run_folder.path();
@@ -125,14 +125,14 @@ fn make(options: &ResolvedRun) -> anyhow::Result<Option<Made>> {
     Ok(Some(Made { run_folder, info, recorded, data }))
 }
 
-/// A world that has ended.
-struct Traced {
+/// A simulation that has ended.
+struct EndedSimulation {
     run_folder: RunFolder,
     info: RunInfo,
     data: NodeData,
 }
 
-fn trace(options: &ResolvedRun) -> anyhow::Result<Option<Traced>> {
+fn trace(options: &ResolvedRun) -> anyhow::Result<Option<EndedSimulation>> {
     let folders = options.spec.search_path.clone().unwrap_or_else(|| {
         let path = std::env::var_os("PATH").unwrap_or_default();
         search_path::needed(&options.adapter_file().program_names(), &path)
@@ -228,7 +228,7 @@ fn trace(options: &ResolvedRun) -> anyhow::Result<Option<Traced>> {
         }
     }
     say(options, &ended);
-    Ok(Some(Traced { run_folder, info, data }))
+    Ok(Some(EndedSimulation { run_folder, info, data }))
 }
 
 fn world_options(
@@ -265,7 +265,7 @@ fn world_options(
     })
 }
 
-/// The end of a run follows a crash loop for several rounds, and each may be as long as the load.
+/// Extra time for crash loops. The end of a run follows one for several rounds, and each may be as long as the load.
 fn time_for_crash_loops(options: &ResolvedRun) -> Duration {
     let services = options.adapter_file().services(options.spec.nodes);
     let may_loop = services.iter().any(|it| it.must_stay_up);
@@ -273,16 +273,18 @@ fn time_for_crash_loops(options: &ResolvedRun) -> Duration {
 }
 
 fn setup(options: &ResolvedRun, places: Option<FixedPlaces>) -> anyhow::Result<Setup> {
-    let mut setup = Setup::default();
-    setup.branch = options.spec.branch.last_chunk().map(|&[at, seed]| Branch { at, seed });
-    setup.images = images::loaded().iter().map(|image| image.folder().to_owned()).collect();
-    setup.launcher_argument = Some(platform::LAUNCHER_ARGUMENT.to_owned());
-    setup.halt = options.spec.halt.clone();
-    setup.strikes = options.plan.iter().filter_map(strike).collect();
-    setup.holds_strikes = options.spec.episodes;
-    setup.observe = options.spec.observe.as_ref().map(Observation::read).transpose()?;
-    setup.reports_spins = true;
-    setup.fixed_places = places;
+    let mut setup = Setup {
+        branch: options.spec.branch.last_chunk().map(|&[at, seed]| Branch { at, seed }),
+        images: images::loaded().iter().map(|image| image.folder().to_owned()).collect(),
+        launcher_argument: Some(platform::LAUNCHER_ARGUMENT.to_owned()),
+        halt: options.spec.halt.clone(),
+        strikes: options.plan.iter().filter_map(strike).collect(),
+        holds_strikes: options.spec.episodes,
+        observe: options.spec.observe.as_ref().map(Observation::read).transpose()?,
+        reports_spins: true,
+        fixed_places: places,
+        ..Setup::default()
+    };
     let folders = options.spec.search_path.iter().flat_map(std::env::split_paths).collect();
     setup.needed = run::process::inherited::needed_paths(&options.spec, folders);
     let adapter_file = options.adapter_file();
@@ -318,7 +320,7 @@ fn groups(services: &[Service]) -> Vec<NodeGroup> {
     groups.into_values().collect()
 }
 
-/// Gives the nodes of a world the same /tmp as real ones.
+/// Gives the nodes of a simulation the same /tmp as real nodes.
 fn prepare_tmp(world: &WorldOptions) -> PrepareTmp {
     let mut folders = OwnFolders::new(&world.environment, tracer::RUN.into());
     Box::new(move |argv, log| {
@@ -328,7 +330,7 @@ fn prepare_tmp(world: &WorldOptions) -> PrepareTmp {
     })
 }
 
-/// The place on this machine of a file that a world has at this path.
+/// The path on this machine of the file that a simulation has at `path`.
 pub fn on_machine(places: &FixedPlaces, path: &Path) -> PathBuf {
     let of_image = path.strip_prefix(tracer::IMAGES).ok().zip(images::cache_folder());
     of_image.map_or_else(|| places.outside(path), |(below, cache)| cache.join(below))
@@ -367,8 +369,8 @@ fn arguments(options: &ResolvedRun, places: &FixedPlaces) -> anyhow::Result<Vec<
     Ok(arguments)
 }
 
-/// Whether this process of the machine is the harness inside a world. The client programs are its
-/// children, and the nodes are not.
+/// Whether this process of the machine is the harness inside a simulation. The client programs are its children, and
+/// the nodes are not.
 pub fn is_harness_inside(process: u32) -> bool {
     let start = format!("harness\0--scenario\0{}/{INSIDE}\0", tracer::RUN);
     fs::read(format!("/proc/{process}/cmdline")).is_ok_and(|it| it.starts_with(start.as_bytes()))

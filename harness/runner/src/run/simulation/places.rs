@@ -1,4 +1,4 @@
-//! Chooses the files that a world shows at fixed paths, so that a run is the same in every checkout.
+//! Chooses the files that a simulation shows at fixed paths, so that a run is the same in every checkout.
 
 use std::path::{Component, Path, PathBuf};
 
@@ -12,11 +12,11 @@ const LIBRARY_FOLDERS: [&str; 2] = ["/lib", "/usr/"];
 
 /// The places of a run with this adapter file, which may be built in.
 pub fn of(adapter_file: Option<&Path>) -> FixedPlaces {
-    let mut places = FixedPlaces::default();
-    places.project = adapter_file.and_then(project);
-    places.program =
-        Some(own_binary()).filter(|path| !path.starts_with("/proc") && !has_own_libraries());
-    places
+    FixedPlaces {
+        project: adapter_file.and_then(project),
+        program: Some(own_binary())
+            .filter(|path| !path.starts_with("/proc") && !has_own_libraries()),
+    }
 }
 
 /// The folder of an adapter file, or the highest one that it names with `..`.
@@ -27,7 +27,7 @@ fn project(adapter_file: &Path) -> Option<PathBuf> {
     project.parent().map(|_| project.to_owned())
 }
 
-/// The most folders by which a path in this text leads upwards.
+/// The maximum number of `..` levels in any path in this text.
 fn levels_up(text: &str) -> usize {
     let words = text.split(|letter: char| !letter.is_alphanumeric() && !"/._+-".contains(letter));
     let levels = |word: &str| {
@@ -48,7 +48,7 @@ pub(super) fn libraries() -> Vec<String> {
     files.filter(|file| file.ends_with(".so") || file.contains(".so.")).map(str::to_owned).collect()
 }
 
-/// The path in a world for a path of the machine, which may lead through symbolic links.
+/// The path in a simulation for a path of the machine, which may lead through symbolic links.
 pub(super) fn inside(places: &FixedPlaces, path: &Path) -> PathBuf {
     let resolved = || Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?));
     let forms = [Some(path.to_owned()), resolved(), path.canonicalize().ok()];
@@ -58,13 +58,13 @@ pub(super) fn inside(places: &FixedPlaces, path: &Path) -> PathBuf {
         .unwrap_or_else(|| path.to_owned())
 }
 
-/// The same for folders that are separated by colons.
+/// Like `inside`, for a list of folders that are separated by colons.
 pub(super) fn folders_inside(places: &FixedPlaces, folders: &str) -> String {
     let folders = folders.split(':').map(|folder| inside(places, folder.as_ref()));
     folders.map(|folder| folder.display().to_string()).collect::<Vec<_>>().join(":")
 }
 
-/// Gives the options of a run the paths that their files have in the world.
+/// Gives the options of a run the paths that their files have in the simulation.
 pub(super) fn move_inside(places: &FixedPlaces, options: &mut Options) {
     for name in ["adapter", "programs", "upgrade-to"] {
         if let Some(path) = options.get(name) {

@@ -26,7 +26,7 @@ use super::device::SimulatedDevice;
 const NODE_PORT: u16 = 7000;
 /// Probe packets on each link.
 const PROBES: u32 = 3;
-/// Shortest pause between two looks at a node that is ending.
+/// Minimum interval for polling a node that is exiting.
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
 /// The pause grows to the time that the node has taken so far, divided by this number.
 const BACKOFF_DIVISOR: u32 = 16;
@@ -51,7 +51,7 @@ pub(super) const NOTES: [&str; 7] = [
 #[derive(Debug, Default)]
 pub(super) struct SimulatedPlatform {
     clocks: Mutex<BTreeMap<NodeId, SetClock>>,
-    /// None for the usual ones.
+    /// The addresses and names of the nodes. `None` for the default ones.
     hosts: Option<Hosts>,
     stop_signals: Mutex<BTreeMap<NodeId, i32>>,
 }
@@ -256,12 +256,13 @@ impl Fabric for SimulatedPlatform {
                 loss: link.loss,
                 rate: link.rate,
             };
-            let mut faults = PacketFaults::default();
-            faults.duplication = link.duplication;
-            faults.reordering = link.reordering;
-            faults.corruption = link.corruption;
-            faults.resets = link.resets;
-            faults.forgets_connections = link.connections == Connections::New;
+            let faults = PacketFaults {
+                duplication: link.duplication,
+                reordering: link.reordering,
+                corruption: link.corruption,
+                resets: link.resets,
+                forgets_connections: link.connections == Connections::New,
+            };
             (requests::link_key((from.0, to.0)), (conditions, faults))
         });
         send(&Request::ShapePackets(each.collect()))

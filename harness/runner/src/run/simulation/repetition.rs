@@ -16,7 +16,7 @@ const HISTORY: &str = "history.jsonl";
 /// The files that a seed repeats.
 const REPEATED: [&str; 3] = [HISTORY, "schedule.jsonl", "facts.json"];
 
-/// Most changed files that are named.
+/// Maximum number of changed files that are named.
 const CHANGES_MAX: usize = 12;
 
 /// The content of `world.json`.
@@ -24,19 +24,19 @@ const CHANGES_MAX: usize = 12;
 pub(super) struct WorldFile {
     #[serde(flatten)]
     pub(super) ended: Ended,
-    /// Earlier versions did not record them.
+    /// The files that the run has read from the machine. Earlier versions did not record them.
     #[serde(default)]
     pub(super) files: HostFiles,
-    /// The limits of the world that its programs have met, one sentence each.
+    /// The limitations of the simulation that its programs have hit, one sentence each.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) limits: Vec<String>,
-    /// The refused calls among them.
+    /// The system calls that the simulation refused.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) refused: BTreeSet<String>,
     /// None for runs of earlier releases, which have the paths of the machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) places: Option<FixedPlaces>,
-    /// The id of the user who made it.
+    /// The id of the user who started the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) user: Option<u32>,
     /// The programs' limit of open files. Earlier versions did not record it.
@@ -46,7 +46,7 @@ pub(super) struct WorldFile {
 
 /// The build of the harness that made a run.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Maker {
+pub enum HarnessBuild {
     This,
     Another,
 }
@@ -60,7 +60,7 @@ pub struct Repetition {
     pub lines: Vec<String>,
 }
 
-/// The end of a run's world; none for runs in the real world.
+/// How the simulation of a run ended. `None` for real runs.
 pub fn ended(run: &Path) -> Option<Ended> {
     read(run).map(|world| world.ended)
 }
@@ -101,24 +101,25 @@ pub fn copy_without_hashes(run: &Path, copy: &Path) -> anyhow::Result<()> {
     Ok(files::write_json(&copy.join(WORLD), &world)?)
 }
 
-/// The bytes of the program tell, because a version number stays the same over many builds.
-pub(super) fn maker(run: &Path) -> Maker {
+/// Identifies the build of the harness that made a run by its bytes, because a version number stays the same over many
+/// builds.
+pub(super) fn maker(run: &Path) -> HarnessBuild {
     let is_own =
         ended(run).is_none_or(|ended| ended.fingerprint.includes(&own_process::own_binary()));
-    if is_own { Maker::This } else { Maker::Another }
+    if is_own { HarnessBuild::This } else { HarnessBuild::Another }
 }
 
 /// Says if another build of the harness made the run.
-pub fn warn_of_maker(run: &Path) -> Maker {
-    if maker(run) == Maker::This {
-        return Maker::This;
+pub fn warn_of_maker(run: &Path) -> HarnessBuild {
+    if maker(run) == HarnessBuild::This {
+        return HarnessBuild::This;
     }
     if ended(run).is_some_and(|ended| ended.fingerprint.code.is_empty()) {
         output::note(
             "warning: this run comes from an export, which has no hashes of programs and \
              files, so changes to them cannot be detected",
         );
-        return Maker::Another;
+        return HarnessBuild::Another;
     }
     let before = recorded_run::info(run).map(|info| info.version).unwrap_or_default();
     let now = crate::host::version();
@@ -131,11 +132,11 @@ pub fn warn_of_maker(run: &Path) -> Maker {
         "warning: another version of the harness made this run ({}), so the replay may not be identical",
         output::one_line(&versions)
     ));
-    Maker::Another
+    HarnessBuild::Another
 }
 
-/// The inputs of a run that have changed since, one sentence each. `description` is the path that its
-/// adapter file has now.
+/// The inputs of a run that have changed since, one sentence each. `adapter_file` is the path that its adapter file has
+/// now.
 pub fn changes(run: &Path, adapter_file: Option<&Path>) -> Vec<String> {
     let Some(WorldFile { mut ended, mut files, places: before, .. }) = read(run) else {
         return Vec::new();
@@ -153,7 +154,7 @@ pub fn changes(run: &Path, adapter_file: Option<&Path>) -> Vec<String> {
     changes
 }
 
-/// Gives later worlds of this process the run's limit of open files, by which programs size their tables.
+/// Gives later simulations of this process the run's limit of open files, by which programs size their tables.
 pub fn restore_file_limit(run: &Path) -> io::Result<()> {
     let Some(before) = read(run).and_then(|world| world.open_files) else { return Ok(()) };
     resources::limits::cap_files_in_world(before)?;

@@ -1,5 +1,5 @@
-//! A run that ended because a node spun. Its world could not go on, so the harness inside has not
-//! written its last files.
+//! A run that ended because a node spun. Its simulation could not go on, so the harness inside has not written its last
+//! files.
 
 use std::path::Path;
 use std::time::Duration;
@@ -30,8 +30,8 @@ pub(super) fn record(folder: &Path, spin: &Spin, ended: &Ended) -> anyhow::Resul
     record_hang(folder, Some(NodeId(spin.node)), format!("{summary}: {reason}"), ended.virtual_time)
 }
 
-/// Completes the files of a run whose world was aborted at the virtual time `end`, because of the hang
-/// that the sentence describes. `node` is the node that spun, if the tracer could name one.
+/// Completes the files of a run whose simulation was aborted at the virtual time `end`, because of the hang that the
+/// sentence describes. `node` is the node that spun, if the tracer could name one.
 pub fn record_hang(
     folder: &Path,
     node: Option<NodeId>,

@@ -1,4 +1,4 @@
-//! The facts about a world that its summary and its report show.
+//! The facts about a simulation that its summary and its report show.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,8 +9,8 @@ use crate::failure::{RECOVERY, START, is_history_check};
 
 /// Calls that every C library tries, and does without.
 const HARMLESS: [&str; 1] = ["rseq"];
-/// Calls that only make a program faster. The world refuses them as a kernel without the feature
-/// does, and programs then take their ordinary path.
+/// Calls that only make a program faster. The simulation refuses them as a kernel without the feature does, and
+/// programs then take their ordinary path.
 const OPTIMISATIONS: [&str; 4] = ["SO_ZEROCOPY", "TCP_ULP", "UDP segmentation", "MSG_FASTOPEN"];
 /// Features that most programs only probe for, as Node.js does for io_uring. A program that requires
 /// one may crash or stop serving, but the clean error is no excuse for a wrong answer.
@@ -23,7 +23,7 @@ const USUALLY_OPTIONAL: [&str; 7] = [
     "timestamps of packets",
     "a copy by the kernel",
 ];
-/// Most places that are named as read-only.
+/// Maximum number of places that are named as read-only.
 const PLACES_MAX: usize = 8;
 
 /// One sentence for each fact.
@@ -34,7 +34,7 @@ pub(super) fn sentences(outcome: &Outcome) -> Vec<String> {
     sentences
 }
 
-/// The calls that Linux would have performed, each with its program.
+/// The system calls that the simulation refused and Linux would have performed, each with its program.
 pub(super) fn refused_calls(outcome: &Outcome) -> BTreeSet<String> {
     let refused = outcome.refused.iter().filter(|refused| !HARMLESS.contains(&&*refused.call));
     refused.map(|refused| format!("{} of {}", refused.call, refused.program)).collect()
@@ -47,7 +47,7 @@ pub(super) fn may_cause(call: &str, check: &str) -> bool {
     !(is_among(&OPTIMISATIONS) || is_among(&USUALLY_OPTIONAL) && is_anomaly)
 }
 
-/// The limits of the world that its programs have met, or may have.
+/// The limitations of the simulation that its programs have hit, or may have hit.
 pub(super) fn limits(outcome: &Outcome) -> Vec<String> {
     let mut calls: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for refused in outcome.refused.iter().filter(|refused| !HARMLESS.contains(&&*refused.call)) {

@@ -24,9 +24,11 @@ pub struct Observation {
 
 impl Observation {
     pub(in crate::run) fn read(&self) -> anyhow::Result<Observe> {
-        let mut observe = Observe::default();
-        observe.functions_from = self.functions_from;
-        observe.has_details = self.has_details;
+        let mut observe = Observe {
+            functions_from: self.functions_from,
+            has_details: self.has_details,
+            ..Observe::default()
+        };
         if let Some(path) = &self.skipped {
             let text = fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
             observe.skipped = serde_json::from_slice(&text)?;

@@ -17,12 +17,12 @@ use crate::run::World;
 
 const USUAL: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// Managers of versions that have a command `which`.
+/// Version managers that have a command `which`.
 const SHIM_MANAGERS: [&str; 6] = ["asdf", "jenv", "mise", "nodenv", "pyenv", "rbenv"];
-/// Time for a manager of versions to name a program.
+/// The timeout for a version manager to name a program.
 const SHIM_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The PATH of a world with this `--search-path`.
+/// The PATH of a simulation with this `--search-path`.
 pub(in crate::run) fn with_usual(folders: &str) -> String {
     if folders.is_empty() { USUAL.to_owned() } else { format!("{folders}:{USUAL}") }
 }
@@ -74,8 +74,8 @@ fn find(folders: &[PathBuf], name: &str) -> Option<(usize, PathBuf)> {
     Some((place, behind_shim(folder, name).unwrap_or_else(|| folder.clone())))
 }
 
-/// The folder of the program that a shim of a manager of versions would run. A shim chooses by
-/// the environment and the current folder, which are others in a world.
+/// The folder of the program that a version manager's shim would run. A shim chooses by the environment and the current
+/// folder, which differ in a simulation.
 fn behind_shim(folder: &Path, name: &str) -> Option<PathBuf> {
     let root = folder.parent().filter(|_| folder.ends_with("shims"))?;
     let manager = root.file_name()?.to_str()?.trim_start_matches('.');

@@ -70,7 +70,7 @@ impl RunSpec {
         self.stored_values().map(|(name, value)| (name.replace('-', "_"), value)).collect()
     }
 
-    /// The arguments of the command that makes this run.
+    /// The arguments of the command that executes this run.
     pub fn arguments(&self) -> Result<Vec<String>, BadUsage> {
         let as_text = |word: OsString| {
             word.into_string().map_err(|word| BadUsage(format!("{word:?} is not UTF-8")))
@@ -78,7 +78,8 @@ impl RunSpec {
         self.words(&[])?.into_iter().map(as_text).collect()
     }
 
-    /// The same for a child or a person: without a scenario it always names workload and faults.
+    /// Like `arguments`, for a child process or a user. Without a scenario, they always name the workload and the
+    /// faults.
     pub fn child_arguments(&self) -> Result<Vec<OsString>, BadUsage> {
         self.words(if self.scenario.is_some() { &[] } else { &["workload", "faults"] })
     }

@@ -19,8 +19,8 @@ fn balances(read: &Value) -> [i128; COUNT] {
     })
 }
 
-/// A lost transfer keeps the total, and an empty bank has no money. Any other total is an anomaly of
-/// its own, which hides whether a transfer was lost.
+/// Whether a read of the accounts can show a lost transfer. A lost transfer keeps the total, and an empty bank has no
+/// money. Any other total is an anomaly of its own, which hides whether a transfer was lost.
 pub(super) fn is_evidence(read: &Value) -> bool {
     let balances = balances(read);
     balances == [0; COUNT]

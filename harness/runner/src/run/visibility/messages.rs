@@ -100,7 +100,7 @@ impl<'a> ObjectHistory<'a> {
     }
 }
 
-/// Each dequeue with an unknown outcome may have taken one element.
+/// The history of a queue. Each dequeue with an unknown outcome may have taken one element.
 fn queue<'a>(operations: &[TimedOperation<'a>]) -> ObjectHistory<'a> {
     let enqueued = messages(operations, "enqueue", |argument, _| (argument, None));
     let dequeues = operations.iter().filter(|it| it.invocation.f == "dequeue");
@@ -117,8 +117,8 @@ fn queue<'a>(operations: &[TimedOperation<'a>]) -> ObjectHistory<'a> {
     queue
 }
 
-/// A consumer cannot poll a message again, so a message that was polled counts as kept until another
-/// message takes its offset.
+/// The history of a log. A consumer cannot poll a message again, so a message that was polled counts as kept until
+/// another message takes its offset.
 fn log<'a>(operations: &[TimedOperation<'a>]) -> ObjectHistory<'a> {
     let polls = operations.iter().filter(|it| it.invocation.f == "poll");
     let polled = |poll: &TimedOperation<'a>| {
@@ -144,7 +144,7 @@ fn log<'a>(operations: &[TimedOperation<'a>]) -> ObjectHistory<'a> {
     log
 }
 
-/// Only a watch from the first put of a range can show all its puts.
+/// The history of a watched range. Only a watch from the first put of a range can show all its puts.
 fn range<'a>(operations: &[TimedOperation<'a>]) -> ObjectHistory<'a> {
     let revision = |of: &Value| field(of, "revision").as_i64();
     let puts = messages(operations, "put", |argument, result| (&argument[1], revision(result)));

@@ -16,7 +16,7 @@ use crate::run::logs::crashes::CrashScanner;
 use crate::run::nodes::cluster::Cluster;
 use crate::run::prepare::resolved::ResolvedRun;
 
-/// The time between two looks at the nodes.
+/// The interval at which the nodes are polled.
 const INTERVAL: Duration = Duration::from_millis(250);
 /// Time after a crash in which its node can finish its stack trace and exit.
 const LAST_WORDS: Duration = Duration::from_millis(250);

@@ -17,11 +17,11 @@ use crate::run::load::recorder::Recorder;
 use crate::run::nodes::QuietParts;
 use crate::run::nodes::cluster::Cluster;
 
-/// Interval between two looks at the logs, and so the precision of the times.
+/// The interval at which the logs are polled, and so the precision of the times.
 const INTERVAL: Duration = Duration::from_millis(20);
 /// Interval between two requests to the tracer of a simulation, which has noted the exact times.
 const TRACER_INTERVAL: Duration = Duration::from_millis(500);
-/// Most records of a run, about 30 MB. Later lines have their own times only.
+/// Maximum number of records in a run, about 30 MB. Later lines have their own times only.
 const ARRIVALS_MAX: usize = 1_000_000;
 
 /// A running recorder of the logs' lengths.

@@ -81,7 +81,7 @@ async fn read(system: &dyn System, nodes: &BTreeMap<NodeId, SocketAddr>) -> Stat
 }
 
 impl Compared {
-    /// Reads the states until all nodes have told one of the same revision, or a few times.
+    /// Reads the states until all nodes have reported one of the same revision, or for a few attempts.
     pub(in crate::run) async fn compare_all(
         &mut self,
         system: &dyn System,
@@ -103,7 +103,7 @@ impl Compared {
         self.add_members(system, nodes).await;
     }
 
-    /// Adds the result to the check at the end of the run. `when` says when they were made.
+    /// Adds the result to the check at the end of the run. `when` says when the comparisons were made.
     pub(in crate::run) fn add_to(self, at_end: Option<Check>, when: &str) -> Option<Check> {
         self.difference.or_else(|| {
             let mut check = at_end?;

@@ -23,7 +23,7 @@ use crate::run::nodes::cluster::Cluster;
 /// Interval between two samples.
 pub const INTERVAL: Duration = Duration::from_millis(250);
 const INTERVAL_MIN: Duration = Duration::from_millis(10);
-/// Most samples of a run: enough for seven hours, about 30 MB.
+/// Maximum number of samples in a run: enough for seven hours, about 30 MB.
 const LOOKS_MAX: usize = 100_000;
 
 /// A running recorder of roles.
@@ -39,7 +39,7 @@ impl RoleWatch {
         cluster: Arc<Cluster>,
         path: &Path,
         began: Instant,
-        leaders: Option<ToldLeaders>,
+        leaders: Option<ReportedLeaders>,
         interval: Option<Duration>,
     ) -> io::Result<RoleWatch> {
         let recorder = Recorder::create(path)?;
@@ -57,17 +57,17 @@ impl RoleWatch {
 }
 
 /// The nodes that a simulation takes for the leaders.
-pub(crate) struct ToldLeaders(Vec<u16>);
+pub(crate) struct ReportedLeaders(Vec<u16>);
 
-impl ToldLeaders {
-    /// Tells the world who leads now.
-    pub(in crate::run) async fn tell(cluster: &Cluster) -> ToldLeaders {
-        let mut told = ToldLeaders(Vec::new());
+impl ReportedLeaders {
+    /// Tells the simulation which nodes lead now.
+    pub(in crate::run) async fn tell(cluster: &Cluster) -> ReportedLeaders {
+        let mut told = ReportedLeaders(Vec::new());
         told.update(cluster, &cluster.statuses().await);
         told
     }
 
-    /// In a system without leaders all nodes lead in the same term.
+    /// Tells the simulation about changed leaders. In a system without leaders all nodes lead in the same term.
     fn update(&mut self, cluster: &Cluster, statuses: &BTreeMap<NodeId, NodeStatus>) {
         let leading = || statuses.iter().filter(|(_, status)| status.leads);
         let term = leading().map(|(_, status)| status.term).max();
@@ -84,7 +84,7 @@ async fn watch(
     cluster: Arc<Cluster>,
     mut recorder: Recorder,
     began: Instant,
-    mut leaders: Option<ToldLeaders>,
+    mut leaders: Option<ReportedLeaders>,
     interval: Option<Duration>,
     mut stopped: oneshot::Receiver<()>,
 ) -> io::Result<Vec<RoleSample>> {

@@ -146,7 +146,7 @@ fn size(text: &str) -> Option<u64> {
     Some((number * 1024_f64.powi(power as i32)) as u64)
 }
 
-/// A name without a value has null.
+/// Reads a map or a list of `NAME=VALUE`. A name without a value has null.
 pub(super) fn pairs(value: &Value) -> Option<Map<String, Value>> {
     let Some(map) = value.as_object() else {
         let split = |pair: String| match pair.split_once('=') {

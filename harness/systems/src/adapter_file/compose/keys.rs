@@ -4,7 +4,7 @@ use self::Form::*;
 
 #[derive(Clone, Copy)]
 pub(super) enum Form {
-    /// An empty text counts as missing.
+    /// A text. An empty text counts as missing.
     Text,
     OneOf(&'static [&'static str]),
     Flag,
@@ -26,21 +26,21 @@ pub(super) enum Form {
     HealthTest,
     /// A map, or a list of `NAME=VALUE`.
     Pairs,
-    /// The same, but a name may have several values. It becomes a list.
+    /// Like `Pairs`, but a name may have several values. It becomes a list.
     Hosts,
     List(&'static Form),
     Map(&'static Form),
     /// A map, or a list of its names.
     Names(&'static Form),
-    /// Keys that have the same form share an entry, with spaces between them.
+    /// An object with these keys. Keys that have the same form share an entry, with spaces between them.
     Object(&'static [(&'static str, Form)]),
     /// An object, or one value for these of its keys.
     Short(&'static [&'static str], &'static Form),
-    /// It changes nothing for the programs in the containers.
+    /// Any value: the key changes nothing for the programs in the containers.
     Any,
-    /// It is left out, with a note that gives this reason.
+    /// The key is ignored, with a note that gives this reason.
     Noted(&'static str),
-    /// It is refused, unless it is false or empty.
+    /// The key is refused, unless its value is false or empty.
     Unsupported,
 }
 
@@ -187,7 +187,7 @@ const VOLUME: Form = Object(&[
     ("external driver_opts", Unsupported),
 ]);
 
-/// One without a `file` is refused where a service uses it.
+/// The form of a config or a secret. One without a `file` is refused where a service uses it.
 const FILE_SOURCE: Form = Object(&[
     ("name file content environment", Text),
     ("external labels", Any),

@@ -84,14 +84,14 @@ pub(super) fn is_compose_file(path: &Path, text: &str) -> bool {
     has_ending && !text.parse::<toml::Table>().is_ok_and(|table| !table.is_empty())
 }
 
-/// The adapter file beside a compose file that has nothing but its services.
+/// The text of a minimal adapter file that only names the compose file beside it.
 pub(super) fn naming(path: &Path) -> String {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     format!("format = 2\ncompose = {}\n", toml::Value::from(&*name))
 }
 
 /// The text of the adapter file that stands for a compose file, with paths relative to `here`.
-pub(crate) fn translate_compose_file(path: &Path, here: &Path) -> Result<String, String> {
+fn translate_compose_file(path: &Path, here: &Path) -> Result<String, String> {
     let mut translated = TRANSLATED.lock();
     let key = here.join(":").join(path.strip_prefix("/").unwrap_or(path));
     if let Some(known) = translated.get(&key) {
@@ -105,7 +105,7 @@ pub(crate) fn translate_compose_file(path: &Path, here: &Path) -> Result<String,
     Ok(translated.entry(key).or_insert(text).clone())
 }
 
-/// The same below comments on the role of each service. No image is needed.
+/// The translated adapter file, below comments on the role of each service. No image is needed.
 pub fn explain_compose_file(path: &Path, here: &Path) -> Result<String, String> {
     let text = translate_compose_file(path, here)?;
     let roles = || -> Result<Vec<String>, Mistake> {

@@ -21,7 +21,7 @@ fn in_memory(path: &str, mut options: Vec<String>) -> Value {
     fields
 }
 
-/// As in Docker, 0 stands for the default.
+/// A number from a compose file. `None` for 0, which stands for the default, as in Docker.
 fn given(number: &Value) -> Option<u64> {
     number.as_u64().filter(|number| *number > 0)
 }

@@ -6,7 +6,7 @@ use platform::output::one_line;
 
 /// The beginning of the comments at the top of a translation.
 pub(super) const NOTE: &str = "# note: ";
-/// Most refusals that an error lists.
+/// Maximum number of refused keys that an error lists.
 const REFUSALS_MAX: usize = 20;
 
 #[derive(Default)]

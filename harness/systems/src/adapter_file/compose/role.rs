@@ -1,5 +1,5 @@
-//! Translates what a compose file says about the role of a service: whether it may end, its peers, and
-//! the faults that it is spared. Pure.
+//! Translates what a compose file says about the role of a service: whether it may end, its peers, and the faults from
+//! which it is exempt. Pure.
 
 use serde_json::Value;
 
@@ -9,7 +9,7 @@ use super::service::ServiceTranslation;
 
 const LOAD: &str = "breakwater.load";
 const GROUP: &str = "breakwater.group";
-/// The label and the annotation with which set-ups for Antithesis spare a service.
+/// The label and the annotation with which set-ups for Antithesis exempt a service from faults.
 const SPARING: [&str; 2] = ["com.antithesis.exclude_from_faults", "com.antithesis.exclude.faults"];
 
 /// The name that `etcd1`, `etcd-2` and `etcd_3` share.
@@ -18,7 +18,7 @@ fn stem(name: &str) -> &str {
 }
 
 impl ServiceTranslation<'_, '_> {
-    /// Must follow the health check and the restart policy.
+    /// Translates the service's role. Must be called after the health check and the restart policy are translated.
     pub(super) fn role(&mut self) {
         self.group();
         self.end();

@@ -75,13 +75,13 @@ impl<'a, 'b> ServiceTranslation<'a, 'b> {
         self.section.extend(value.map(|value| (field.to_owned(), value)));
     }
 
-    /// The same, unless it is false or empty.
+    /// Sets a field, unless the value is null, false or empty.
     pub(super) fn set_filled(&mut self, field: &str, value: impl Into<Value>) {
         let empty = [json!(false), json!([]), json!({})];
         self.set(field, Some(value.into()).filter(|value| !empty.contains(value)));
     }
 
-    /// The same with the value of a key.
+    /// Sets a field to the value of the compose file's `key`.
     pub(super) fn copy(&mut self, field: &str, key: &str) {
         self.set_filled(field, self.service[key].clone());
     }

@@ -10,7 +10,7 @@ use super::{forms, keys};
 
 /// A compose file that is being translated.
 pub(super) struct Project<'a> {
-    /// Each value has its long form.
+    /// The model of the compose file, with each value in its long form.
     pub(super) model: &'a Value,
     pub(super) here: &'a Path,
     pub(super) remarks: Remarks,

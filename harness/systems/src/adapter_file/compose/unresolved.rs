@@ -9,7 +9,7 @@ use super::translate::{elements, entries};
 /// The keys in which a variable may be meant for a shell.
 const SCRIPTS: [&str; 3] = ["command", "entrypoint", "test"];
 
-/// The first such key.
+/// The first key of the model that only Compose can resolve.
 pub(super) fn key(model: &Value) -> Option<String> {
     let of_service = |(name, service)| {
         let (key, _) = entries(service).find(|(key, value)| is_unresolved(service, key, value))?;

@@ -12,8 +12,8 @@ use crate::Adapter;
 /// The hashes of one run.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct VariableHashes {
-    /// By words such as `the variable PASSWORD of db`. With 16 bits, many passwords fit each hash. A salt would give
-    /// each run 16 other bits.
+    /// The hashes, by a phrase such as `the variable PASSWORD of db`. With 16 bits, many passwords fit each hash. A
+    /// salt would reveal 16 other bits with each run.
     hashes: BTreeMap<String, u16>,
 }
 

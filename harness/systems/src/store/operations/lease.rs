@@ -54,8 +54,8 @@ async fn create(connection: &mut Connection<'_>, key: String) -> Result<Value, F
     }
 }
 
-/// A keep-alive has no effect that other clients see. One in doubt therefore counts as a lease that
-/// was not kept.
+/// The failure of a keep-alive. It has no effect that other clients see, so one with an unknown outcome counts as a
+/// lease that was not kept.
 fn ended(error: proto::client::ClientError) -> Failure {
     match error.failure().kind {
         Some(ErrorKind::LeaseNotFound) => Failure::Refused(refusal::LEASE_ENDED),

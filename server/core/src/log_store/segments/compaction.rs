@@ -11,21 +11,21 @@ use super::item::{self, Piece};
 use super::label::{self, Label};
 use super::reader::EntryReader;
 
-/// Segments whose entries are moved when a new segment begins. With two, the number of segments
-/// drops each time, and the log thread waits for at most a quarter of a segment to be copied.
+/// Maximum number of segments whose entries are moved when a new segment begins. With two, the number of segments drops
+/// each time, and the log thread waits for at most a quarter of a segment to be copied.
 const MOVES_MAX: usize = 2;
-/// A segment is sparse if no more than this part of it is needed.
+/// A segment is sparse if at most `1 / SPARSE_PART` of it is live.
 const SPARSE_PART: u64 = 8;
 
-/// Entries that are in the way where they are.
+/// Live entries that are moved out of sparse segments, so that the files can be reused.
 #[derive(Debug, Default)]
 pub(super) struct Moves {
     runs: Vec<(GroupId, Range<u64>)>,
-    /// Their new places, in order.
+    /// The entries' new locations, in order.
     pub(super) pieces: Vec<Piece>,
 }
 
-/// The sparse ones of the segments, if there are more than this.
+/// The sparse segments to move next; empty unless there are more than `finished_max` segments.
 pub(super) fn sparse(segments: &Segments, finished_max: usize, segment_bytes: usize) -> Vec<u64> {
     if segments.0.len() <= finished_max {
         return Vec::new();
@@ -38,7 +38,7 @@ pub(super) fn sparse(segments: &Segments, finished_max: usize, segment_bytes: us
 }
 
 impl Moves {
-    /// Are there none?
+    /// Whether there is nothing to move.
     pub(super) fn is_empty(&self) -> bool {
         self.runs.is_empty()
     }
@@ -68,7 +68,7 @@ impl Moves {
         Ok(moves)
     }
 
-    /// The record was written to the beginning of this segment.
+    /// Updates the index, once the record with the moved entries is written at the start of this segment.
     pub(super) fn apply(
         self,
         segment: u64,

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use super::super::LogStoreError;
 use crate::medium::UncachedFile;
-use crate::removal::{self, ASIDE, Aside, Ground};
+use crate::removal::{self, ASIDE, Aside, RemovalReason};
 
 const SUFFIX: &str = ".segment";
 
@@ -22,8 +22,8 @@ pub(super) trait FileSystem: Send + Sync {
     fn create(&self, name: &str) -> io::Result<Box<dyn RawFile>>;
     /// Removes a file without live data.
     fn remove(&self, name: &str) -> io::Result<()>;
-    /// Moves damaged files into a new folder, durably. A directory that is only read ignores this,
-    /// and the next two.
+    /// Moves damaged files into a new folder, durably. A read-only directory ignores this, `copy_aside` and
+    /// `discard_aside`.
     fn move_aside(&self, _names: &[String]) -> io::Result<()> {
         Ok(())
     }
@@ -31,9 +31,9 @@ pub(super) trait FileSystem: Send + Sync {
     fn copy_aside(&self, _names: &[String]) -> io::Result<()> {
         Ok(())
     }
-    /// Deletes those folders.
+    /// Deletes the folders with damaged files that were set aside.
     fn discard_aside(&self) {}
-    /// Those folders.
+    /// The folders with damaged files that were set aside.
     fn folders_aside(&self) -> io::Result<Vec<Box<dyn FileSystem>>> {
         Ok(Vec::new())
     }
@@ -47,15 +47,15 @@ pub(super) trait FileSystem: Send + Sync {
 pub(super) trait RawFile: Send {
     /// Reads up to as much as fits; 0 at the end of the file.
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize>;
-    /// Writes a part of the bytes from their beginning, and says how much.
+    /// Writes a prefix of the bytes, and returns its length.
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize>;
     /// Makes all written data durable.
     fn sync(&self) -> io::Result<()>;
     /// The size in bytes.
     fn size(&self) -> io::Result<u64>;
-    /// Cuts its end off, or extends it with zeros.
+    /// Truncates the file, or extends it with zeros.
     fn set_size(&self, size: u64) -> io::Result<()>;
-    /// Opens the file at this path again, for reads past the kernel's cache. None if there is no cache.
+    /// Reopens the file at this path for reads that bypass the page cache. `None` if there is no cache.
     fn uncached(&self, _path: &Path) -> io::Result<Option<Box<dyn RawFile>>> {
         Ok(None)
     }
@@ -66,7 +66,7 @@ pub(super) trait RawFile: Send {
 pub(super) struct Directory(pub(super) PathBuf);
 
 impl Directory {
-    /// The folders with damaged files. Earlier versions put the files into the one above the others.
+    /// The folders with damaged files. This includes their parent folder, where earlier versions put the files.
     pub(super) fn paths_aside(&self) -> io::Result<Vec<PathBuf>> {
         let aside = self.aside();
         let folders = aside.folders()?;
@@ -97,7 +97,7 @@ impl FileSystem for Directory {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        removal::remove(&self.0.join(name), Ground::Replaced)
+        removal::remove(&self.0.join(name), RemovalReason::Replaced)
     }
 
     fn move_aside(&self, names: &[String]) -> io::Result<()> {
@@ -109,7 +109,7 @@ impl FileSystem for Directory {
     }
 
     fn discard_aside(&self) {
-        self.aside().discard(Ground::Replaced);
+        self.aside().discard(RemovalReason::Replaced);
     }
 
     fn folders_aside(&self) -> io::Result<Vec<Box<dyn FileSystem>>> {
@@ -144,7 +144,7 @@ impl RawFile for File {
     }
 
     fn set_size(&self, size: u64) -> io::Result<()> {
-        removal::resize(self, size, Ground::Replaced)
+        removal::resize(self, size, RemovalReason::Replaced)
     }
 
     fn uncached(&self, path: &Path) -> io::Result<Option<Box<dyn RawFile>>> {
@@ -174,7 +174,7 @@ impl RawFile for UncachedFile {
     }
 }
 
-/// A file of the journal, whatever is in it.
+/// A file of the journal: a segment, a spare, or a file with any other content.
 pub(super) struct Slot {
     /// The id of the file, unique among the existing ones.
     pub(super) id: u32,
@@ -236,7 +236,7 @@ impl Slot {
         Ok(slot)
     }
 
-    /// The same file for reads past the kernel's cache. None if there is no cache.
+    /// Reopens the file for reads that bypass the page cache. `None` if there is no cache.
     pub(super) fn uncached(&self) -> Result<Option<Slot>, LogStoreError> {
         let file = self.file.uncached(&self.path).map_err(io_error("open", &self.path))?;
         let (name, path) = (self.name.clone(), self.path.clone());
@@ -257,7 +257,7 @@ impl Slot {
         Ok(filled)
     }
 
-    /// The whole file, in place of what is in the buffer.
+    /// Reads the whole file, replacing the content of the buffer.
     pub(super) fn read_all(&self, buffer: &mut Vec<u8>) -> Result<(), LogStoreError> {
         buffer.resize(self.size()? as usize, 0);
         let read = self.read(buffer, 0)?;
@@ -265,7 +265,7 @@ impl Slot {
         Ok(())
     }
 
-    /// Writes all of it, as a rule with one call to the operating system.
+    /// Writes all bytes, usually with one system call.
     pub(super) fn write(&self, bytes: &[u8], offset: u64) -> Result<(), LogStoreError> {
         let mut written = 0;
         while written < bytes.len() {
@@ -293,7 +293,7 @@ impl Slot {
         self.file.size().map_err(io_error("look at", &self.path))
     }
 
-    /// Cuts its end off, or extends it with zeros.
+    /// Truncates the file, or extends it with zeros.
     pub(super) fn set_size(&self, size: u64) -> Result<(), LogStoreError> {
         self.file.set_size(size).map_err(io_error("resize", &self.path))
     }

@@ -63,7 +63,7 @@ struct FoundEntry {
     previous_term: Option<Term>,
 }
 
-/// The last use of a file.
+/// The segment that a file held when it was last used.
 struct Segment {
     slot: Slot,
     number: u64,

@@ -9,7 +9,7 @@ use super::files::{FileSystem, RawFile};
 use super::record::{self, Header, Kind};
 use super::recovery::recover;
 
-/// Bytes of a payload at most.
+/// Maximum size of a payload, in bytes.
 const PAYLOAD_MAX: usize = 96;
 const FILES_MAX: usize = 4;
 
@@ -26,7 +26,7 @@ pub fn journal(bytes: &[u8]) {
     let _ = recover(&Files(files));
 }
 
-/// Records one after the other, then whatever is left if it is the last file.
+/// Builds a segment file: consecutive records, followed by the remaining input if it is the last file.
 fn segment(rest: &mut &[u8], seed: u32) -> Arc<Mutex<Vec<u8>>> {
     let mut buffer = Vec::new();
     for _ in 0..number(rest) % 8 {
@@ -46,7 +46,7 @@ fn segment(rest: &mut &[u8], seed: u32) -> Arc<Mutex<Vec<u8>>> {
     Arc::new(Mutex::new(buffer))
 }
 
-/// A small number, or one of the greatest.
+/// Takes a number from the input: either a small one, or one near the maximum.
 fn number(rest: &mut &[u8]) -> u64 {
     let Some((first, behind)) = rest.split_first() else { return 0 };
     *rest = behind;

@@ -39,15 +39,15 @@ pub(super) struct Segment {
     pub(super) slot: Slot,
     /// Sequence number of its last record.
     pub(super) end: u64,
-    /// Entries in it that are needed.
+    /// Number of live entries in the segment.
     live_entries: u64,
     /// Size of the live data.
     pub(super) live_bytes: u64,
 }
 
 impl GroupLog {
-    /// Was the group removed? It stays in the index as long as the journal exists, because older
-    /// segments may still contain it. Each head marks it as removed.
+    /// Whether the group was removed. It stays in the index as long as the journal exists, because older segments may
+    /// still contain it. Each segment's head record marks it as removed.
     pub(super) fn is_removed(&self) -> bool {
         self.configuration.is_none() && *self == GroupLog::default()
     }
@@ -139,7 +139,7 @@ impl GroupLog {
         self.entries[self.position(index)]
     }
 
-    /// An entry that the log has is in another place now. Returns the old place.
+    /// Records that an entry of the log has moved. Returns its old location.
     pub(super) fn relocate(&mut self, index: u64, new: Location) -> Location {
         let position = self.position(index);
         std::mem::replace(&mut self.entries[position], new)
@@ -164,14 +164,14 @@ impl Segments {
         self.0.get_mut(&number).expect("a segment is kept as long as anything points into it")
     }
 
-    /// An entry there is needed.
+    /// Counts the entry at this location as live.
     pub(super) fn need(&mut self, entry: Location) {
         let segment = self.get_mut(entry.segment);
         segment.live_entries += 1;
         segment.live_bytes += entry.piece.stored_bytes();
     }
 
-    /// An entry there is not needed any more.
+    /// Counts the entry at this location as dead.
     pub(super) fn release(&mut self, entry: Location) {
         let segment = self.get_mut(entry.segment);
         segment.live_entries -= 1;

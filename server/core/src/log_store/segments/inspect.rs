@@ -14,7 +14,7 @@ use crate::types::{GroupId, LogIndex};
 use super::files::{Directory, FileSystem, RawFile};
 use super::fragments::{Collector, FragmentIndex};
 use super::groups::{GroupLog, Segments};
-use super::promises::{self, Promised};
+use super::promises::{self, PromiseRecord};
 use super::reader::EntryReader;
 use super::recovery::Recovered;
 use super::salvage::{has_returned_files, salvage};
@@ -54,7 +54,7 @@ impl LogPart<'_> {
         (self.base.index..=self.last().index).contains(&index).then(|| self.log.at(index.0))
     }
 
-    /// Reads entries that it has.
+    /// Reads entries of this part from disk.
     pub fn entries(
         &self,
         indices: RangeInclusive<u64>,
@@ -65,10 +65,10 @@ impl LogPart<'_> {
 }
 
 impl InspectedLog {
-    /// Reads and checks all files in this directory, and the promises in the directory `outside`.
+    /// Reads and checks all files in this directory, and the `promises` file in the directory `outside`.
     pub fn open(directory: &Path, outside: &Path) -> Result<InspectedLog, LogStoreError> {
         let files = ReadOnlyDirectory(Directory(directory.to_owned()));
-        let promised = Promised::read(&ReadOnlyDirectory(Directory(outside.to_owned())))?;
+        let promised = PromiseRecord::read(&ReadOnlyDirectory(Directory(outside.to_owned())))?;
         let (journal, mut damage) = salvage(&files, promised.as_ref(), OnDamage::Repair)?;
         let has_more_entries = damage.is_some() || has_returned_files(&journal);
         let Recovered { mut groups, segments, .. } = journal;

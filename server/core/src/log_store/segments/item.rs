@@ -29,13 +29,13 @@ const REMOVE: u8 = 9;
 /// A change, as read from a payload.
 #[derive(Debug, PartialEq)]
 pub(super) enum Item {
-    /// In a head: an older segment that is needed, and the sequence number of its last record.
+    /// In a segment's head record: an older segment that is still live, and the sequence number of its last record.
     Segment { number: u64, end: u64 },
     /// The first configuration.
     Configuration { group: GroupId, configuration: eraftpb::ConfState },
     /// Term, vote, commit index.
     HardState { group: GroupId, hard_state: eraftpb::HardState },
-    /// In a head: what the group's log spanned when the segment began.
+    /// In a segment's head record: the range of the group's log when the segment began.
     Span { group: GroupId, base: LogPosition, last: u64 },
     /// All entries are forgotten, the log goes on after this position.
     Reset { group: GroupId, base: LogPosition },
@@ -50,11 +50,11 @@ pub(super) enum Item {
     Remove { group: GroupId },
 }
 
-/// Entries in a row.
+/// Consecutive entries of one group.
 #[derive(Debug, PartialEq)]
 pub(super) struct Run {
     pub(super) group: GroupId,
-    /// Index of the first.
+    /// Index of the first entry.
     pub(super) first: u64,
     /// The term of the entry before the first, unless an earlier version wrote the run.
     pub(super) previous_term: Option<Term>,
@@ -62,7 +62,7 @@ pub(super) struct Run {
     pub(super) pieces: Vec<Piece>,
 }
 
-/// The bytes of an entry, relative to the start of a buffer or file.
+/// The location of an entry's bytes, relative to the start of a buffer or file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Piece {
     pub(super) offset: u32,
@@ -216,7 +216,7 @@ fn set_length(buffer: &mut [u8], place: usize) {
     buffer[place..place + 4].copy_from_slice(&length.to_le_bytes());
 }
 
-/// The items of the payload that is here.
+/// An iterator over the items of a payload.
 pub(super) struct Items<'a> {
     bytes: &'a [u8],
     rest: Range<usize>,

@@ -28,7 +28,7 @@ const PREVIOUS_TERM_AT: usize = 11;
 const ENTRY_CHECKSUM_AT: usize = 19;
 const LABEL_CHECKSUM_AT: usize = 23;
 
-/// The log that an entry continues.
+/// The header of a stored entry. It identifies the log that the entry continues, even in a damaged record.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Label {
     pub(super) group: GroupId,

@@ -14,18 +14,18 @@ use raft::eraftpb::HardState;
 
 use super::files::{FileSystem, Slot, io_error};
 use super::groups::GroupLog;
-use super::promises::Promised;
+use super::promises::PromiseRecord;
 use super::trailer::Trailer;
 use crate::log_store::{LogPosition, LogStoreError, Repair};
 use crate::types::{GroupId, LogIndex, Term};
 
-/// The number of the field in a hard state of the promises. The journal never has the field, so an
-/// earlier version, which would not keep it up to date, drops it.
+/// The protobuf field number of a `LostEnd` in a hard state of the `promises` file. The journal never has the field, so
+/// an earlier version, which would not keep it up to date, drops it.
 const FIELD: u32 = 105;
 
 pub(super) type LostEnds = BTreeMap<GroupId, LostEnd>;
 
-/// The evidence that a log with an unknown target lacks.
+/// Identifies the missing trailer that would tell where a lost log ended, so that its repair gets a target.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct LostEnd {
     /// The segment whose trailer has the end.
@@ -52,9 +52,9 @@ impl LostEnd {
         }
     }
 
-    /// The recorded loss of a group, or else a loss since the promises were written. None if the
-    /// promises have an unknown target without its cause.
-    fn of(promised: &Promised, group: GroupId) -> Option<LostEnd> {
+    /// The recorded loss of a group, or else a loss since the `promises` file was written. `None` if that file has an
+    /// unknown target but no record of the loss.
+    fn of(promised: &PromiseRecord, group: GroupId) -> Option<LostEnd> {
         let (_, hard_state) = promised.groups.get(&group)?;
         let reached = match Repair::of(hard_state) {
             Some(mark) if !mark.knows_target() => return promised.lost_ends.get(&group).copied(),
@@ -64,7 +64,7 @@ impl LostEnd {
         Some(LostEnd { segment: promised.segment, durable: promised.durable, reached })
     }
 
-    /// Returns whether the position is more recent than all before.
+    /// Raises `reached` to this position if that is more recent. Returns whether it did.
     fn reach(&mut self, position: LogPosition) -> bool {
         let is_new = position.recency() > self.reached.recency();
         if is_new {
@@ -74,7 +74,7 @@ impl LostEnd {
     }
 }
 
-/// Notes a write to a log. Returns whether the promises must record it.
+/// Notes a write to a log. Returns whether the `promises` file must record it.
 pub(super) fn note_write(lost_ends: &mut LostEnds, group: GroupId, log: &GroupLog) -> bool {
     match lost_ends.get_mut(&group) {
         None => false,
@@ -86,7 +86,7 @@ pub(super) fn note_write(lost_ends: &mut LostEnds, group: GroupId, log: &GroupLo
 /// Replaces each unknown target whose trailer is in some file. Returns the ends that are still lost.
 pub(super) fn resolve(
     files: &dyn FileSystem,
-    promised: &Promised,
+    promised: &PromiseRecord,
     groups: &mut BTreeMap<GroupId, GroupLog>,
 ) -> Result<LostEnds, LogStoreError> {
     let mut lost_ends = LostEnds::new();

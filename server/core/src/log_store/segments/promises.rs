@@ -36,15 +36,15 @@ const PAGE_BYTES: usize = 4096;
 /// that place, and only check that it is not too large.
 const HAS_SEED: u64 = 1 << 56;
 
-/// The content of the file.
+/// The content of the `promises` file: a second copy of the facts that must survive the loss of the journal.
 #[derive(Debug, Default)]
-pub(super) struct Promised {
+pub(super) struct PromiseRecord {
     /// The newest segment that was synced.
     pub(super) segment: u64,
     /// All records up to this sequence number were synced.
     pub(super) durable: u64,
-    /// Files were reused on the strength of records up to this one. A journal that ends earlier may
-    /// show entries that those files had replaced.
+    /// Files were reused relying on the records up to this sequence number. A journal that ends earlier may show
+    /// entries that those files had replaced.
     pub(super) freed: u64,
     /// The segments that were not freed.
     pub(super) live: Vec<u64>,
@@ -55,7 +55,7 @@ pub(super) struct Promised {
     pub(super) lost_ends: LostEnds,
 }
 
-/// The open file.
+/// The open `promises` file.
 pub(super) struct PromiseFile(Slot);
 
 impl PromiseFile {
@@ -109,9 +109,9 @@ impl PromiseFile {
     }
 }
 
-impl Promised {
+impl PromiseRecord {
     /// Reads the file in this directory. None if it is missing, torn or damaged.
-    pub(super) fn read(directory: &dyn FileSystem) -> Result<Option<Promised>, LogStoreError> {
+    pub(super) fn read(directory: &dyn FileSystem) -> Result<Option<PromiseRecord>, LogStoreError> {
         let Some(slot) = Slot::open_if_there(directory, FILE)? else { return Ok(None) };
         let mut bytes = Vec::new();
         slot.read_all(&mut bytes)?;
@@ -140,7 +140,7 @@ impl Promised {
                 Ok(_) | Err(_) => return Ok(None),
             }
         }
-        Ok(Some(Promised {
+        Ok(Some(PromiseRecord {
             segment,
             durable: durable.max(noted),
             freed,

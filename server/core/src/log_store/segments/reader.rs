@@ -13,8 +13,8 @@ use super::groups::{GroupLog, Location, Segments};
 /// Bytes that are read at once.
 const WINDOW_BYTES: usize = 256 << 10;
 
-/// A window that moves over the segments. What the entries themselves do not take in memory is
-/// bounded by its size, or that of the largest entry.
+/// A read buffer that slides over the segments. Memory use beyond the entries themselves is bounded by its size, or by
+/// that of the largest entry.
 #[derive(Debug, Default)]
 pub(super) struct EntryReader {
     segment: u64,
@@ -53,7 +53,7 @@ impl EntryReader {
         Ok(bytes)
     }
 
-    /// An entry that the log has.
+    /// Reads and decodes one entry, which must be in the log.
     pub(super) fn entry(
         &mut self,
         segments: &Segments,
@@ -70,7 +70,7 @@ impl EntryReader {
     }
 }
 
-/// Entries that the log has.
+/// Reads and decodes entries, which must be in the log.
 pub(super) fn read_entries(
     segments: &Segments,
     log: &GroupLog,

@@ -17,18 +17,18 @@ pub(super) const HEADER_BYTES: usize = 40;
 /// Records start at multiples of this.
 const ALIGNMENT: usize = 8;
 const MAGIC: [u8; 4] = *b"BWL1";
-/// Greater numbers cannot occur during the life of a disk. They were not written by this store, and
-/// must not reach any calculation.
+/// Upper bound for numbers in a header. A greater one cannot occur during the life of a disk, so this store did not
+/// write it, and it must not reach any calculation.
 pub(super) const NUMBER_MAX: u64 = 1 << 62;
 
 /// The kind of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// The first of a segment.
+    /// The first record of a segment.
     Head,
-    /// Any other of the journal.
+    /// Any other record of the journal.
     Changes,
-    /// No part of the journal: its sequence number is that of the journal's last record.
+    /// A trailer, which is not part of the journal. Its sequence number is that of the journal's last record.
     End,
 }
 
@@ -109,7 +109,7 @@ pub(super) fn decode(bytes: &[u8], start: usize, seed: u32) -> Option<Record> {
     Some(Record { header, end: payload.end.next_multiple_of(ALIGNMENT), payload })
 }
 
-/// The next record of any segment at or behind this place, stale ones included.
+/// The next record of any segment at or after this offset, stale ones included.
 pub(super) fn search(bytes: &[u8], start: usize, seed: u32) -> Option<Record> {
     let mut offset = start.next_multiple_of(ALIGNMENT);
     while offset + HEADER_BYTES <= bytes.len() {

@@ -15,7 +15,7 @@ use super::record::{self, HEADER_BYTES, Header, Kind, Record};
 use super::replay::Replay;
 use super::trailer::Trailer;
 
-/// The content of the disk.
+/// The journal as recovery found it on disk.
 pub(super) struct Recovered {
     pub(super) groups: BTreeMap<GroupId, GroupLog>,
     /// The segments that the newest head needs, and the newest itself.
@@ -24,15 +24,15 @@ pub(super) struct Recovered {
     pub(super) free: Vec<Slot>,
     /// The sequence number of the last record. All records up to it are durable.
     pub(super) sequence: u64,
-    /// Greater than any number of a segment of which there is a trace.
+    /// The next segment number: greater than that of any segment of which a trace was found.
     pub(super) next_number: u64,
     /// The greatest id of a file.
     pub(super) last_id: u32,
     /// The number of the segment in which the journal ends; 0 if there is none.
     pub(super) newest: u64,
-    /// Older segments that its head lists and that are in no file. They may have been freed since.
+    /// Older segments that the newest head lists but that are in no file. They may have been freed since.
     pub(super) absent: Vec<u64>,
-    /// The trailer of that segment.
+    /// The trailer of the newest segment.
     pub(super) trailer: Option<Trailer>,
     /// The file and the offset at which the journal ends.
     pub(super) end: (PathBuf, u64),
@@ -182,12 +182,12 @@ fn check_newest(
 struct Found {
     slot: Slot,
     head: Header,
-    /// Number and end of each older segment that it needs.
+    /// The number and last sequence number of each older segment that this one needs.
     needs: BTreeMap<u64, u64>,
 }
 
 impl Found {
-    /// The segment in this file; the file itself if there is none.
+    /// Reads the segment in this file; returns the file itself if it has none.
     fn look_at(slot: Slot) -> Result<Result<Found, Slot>, LogStoreError> {
         let mut bytes = vec![0; HEADER_BYTES];
         let read = slot.read(&mut bytes, 0)?;
@@ -217,7 +217,7 @@ struct Reading {
     evidence: Evidence,
     replay: Replay,
     segments: Segments,
-    /// The segment that is read; kept for its memory.
+    /// The bytes of the current segment; kept to reuse the allocation.
     bytes: Vec<u8>,
 }
 
@@ -274,7 +274,7 @@ impl Reading {
         Ok(End { sequence, path, offset: end as u64 })
     }
 
-    /// Looks for traces in a file that is no segment.
+    /// Searches a file that is not a segment for stale records.
     fn free_file(&mut self, slot: &Slot) -> Result<(), LogStoreError> {
         slot.read_all(&mut self.bytes)?;
         self.evidence.search(slot, &self.bytes, 0);
@@ -287,7 +287,7 @@ impl Reading {
 struct Evidence {
     /// All records up to this sequence number were durable once.
     durable: u64,
-    /// In which file that is said, by id.
+    /// The id of the file whose record proves `durable`.
     file: u32,
     /// The greatest number of a segment.
     number_max: u64,
@@ -311,8 +311,7 @@ impl Evidence {
     }
 }
 
-/// The records of a segment from its head on, with their places, up to the first that does not
-/// count.
+/// The records of a segment from its head on, with their offsets, up to the first invalid one.
 fn records<'a>(
     bytes: &'a [u8],
     slot: &'a Slot,

@@ -31,7 +31,7 @@ struct ReplayedLog {
 }
 
 impl Replay {
-    /// Makes the change of an item in this segment. Says why it cannot be, if so.
+    /// Applies an item of this segment, or returns the reason why that is impossible.
     pub(super) fn apply(&mut self, segment: u64, item: Item) -> Result<(), String> {
         match item {
             // Concerns the journal as a whole.

@@ -24,7 +24,7 @@ use crate::types::{GroupId, Term};
 
 use super::files::{FileSystem, Slot, io_error};
 use super::groups::GroupLog;
-use super::promises::Promised;
+use super::promises::PromiseRecord;
 use super::recovery::{Recovered, read, without_segments};
 use super::trailer::Ends;
 use super::{lost_end, record};
@@ -33,7 +33,7 @@ use super::{lost_end, record};
 /// a mark in their hard state.
 pub(super) fn salvage(
     files: &dyn FileSystem,
-    promised: Option<&Promised>,
+    promised: Option<&PromiseRecord>,
     on_damage: OnDamage,
 ) -> Result<(Recovered, Option<LogStoreError>), LogStoreError> {
     let (mut journal, damage) = keep_and_mark(files, promised, on_damage)?;
@@ -48,7 +48,7 @@ pub(super) fn salvage(
     Ok((journal, damage))
 }
 
-/// Are there segments beside the journal while it lacks entries? They may have the last copy.
+/// Whether stray segments lie beside a journal that lacks entries. They may have the last copy.
 pub(super) fn has_returned_files(journal: &Recovered) -> bool {
     let lacks_entries = |log: &GroupLog| {
         Repair::of(&log.hard_state).is_some_and(|mark| {
@@ -60,11 +60,11 @@ pub(super) fn has_returned_files(journal: &Recovered) -> bool {
 
 fn keep_and_mark(
     files: &dyn FileSystem,
-    promised: Option<&Promised>,
+    promised: Option<&PromiseRecord>,
     on_damage: OnDamage,
 ) -> Result<(Recovered, Option<LogStoreError>), LogStoreError> {
     let (journal, damage) = examine(files, promised)?;
-    let is_repaired = |promised: &&Promised| {
+    let is_repaired = |promised: &&PromiseRecord| {
         let mut hard_states = promised.groups.values().map(|(_, hard_state)| hard_state);
         on_damage != OnDamage::Refuse && hard_states.all(|hard_state| on_damage.repairs(hard_state))
     };
@@ -102,7 +102,7 @@ fn keep_and_mark(
 /// The journal as far as it is readable, and its damage.
 fn examine(
     files: &dyn FileSystem,
-    promised: Option<&Promised>,
+    promised: Option<&PromiseRecord>,
 ) -> Result<(Option<Recovered>, Option<LogStoreError>), LogStoreError> {
     let (journal, damage) = match read(files) {
         Ok(found) => found,
@@ -146,9 +146,9 @@ fn examine(
     Ok((Some(journal), damage))
 }
 
-/// Does the journal have other files than the promises name? An older journal is a loss instead, and
-/// a start that has replaced a lost journal may have ended before it wrote the promises.
-fn is_foreign(journal: &Recovered, promised: &Promised) -> bool {
+/// Whether the journal consists of other files than the `promises` file names. An older journal counts as a loss
+/// instead, and a start that replaced a lost journal may have ended before it updated `promises`.
+fn is_foreign(journal: &Recovered, promised: &PromiseRecord) -> bool {
     let seed = |number: &u64| journal.segments.0.get(number).map(|segment| segment.slot.seed);
     let has_other_file =
         promised.seeds.iter().any(|(number, own)| seed(number).is_some_and(|found| found != *own));
@@ -161,13 +161,13 @@ fn is_foreign(journal: &Recovered, promised: &Promised) -> bool {
     has_other_file || (is_unrelated && journal.groups.values().any(claims_to_be_whole))
 }
 
-/// Is the journal older than every file that the promises name? It may be another node's journal.
-fn is_unproved(journal: &Recovered, promised: &Promised) -> bool {
+/// Whether the journal is older than every file that the `promises` file names. It may then be another node's journal.
+fn is_unproved(journal: &Recovered, promised: &PromiseRecord) -> bool {
     promised.seeds.keys().next().is_some_and(|oldest| (1..*oldest).contains(&journal.newest))
 }
 
 /// May the journal lack a record that was synced, although nothing proves it?
-fn is_in_doubt(journal: &Recovered, promised: &Promised) -> bool {
+fn is_in_doubt(journal: &Recovered, promised: &PromiseRecord) -> bool {
     match journal.trailer {
         Some(_) => is_trailer_ahead(journal),
         // The first sync of a later segment may not have ended.
@@ -179,7 +179,7 @@ fn is_trailer_ahead(journal: &Recovered) -> bool {
     journal.trailer.as_ref().is_some_and(|trailer| trailer.sequence > journal.sequence)
 }
 
-/// An empty journal in the place of one that cannot be used.
+/// Sets an unusable journal aside, and returns an empty one.
 fn move_aside(files: &dyn FileSystem) -> Result<Recovered, LogStoreError> {
     let mut journal = without_segments(files)?;
     let names: Vec<String> = journal.free.drain(..).map(|slot| slot.name).collect();
@@ -189,7 +189,7 @@ fn move_aside(files: &dyn FileSystem) -> Result<Recovered, LogStoreError> {
     Ok(journal)
 }
 
-/// Saves the files that may have more than the journal which is kept.
+/// Sets aside copies of the files that may have more data than the journal which is kept.
 fn copy_aside(
     files: &dyn FileSystem,
     journal: &Recovered,
@@ -226,9 +226,9 @@ fn is_aside(files: &dyn FileSystem, name: &str, bytes: &[u8]) -> Result<bool, Lo
     Ok(copied == bytes)
 }
 
-/// Gives the journal the groups and the votes of the promises, and marks the logs that do not end
-/// where they ended before.
-fn mark(journal: &mut Recovered, promised: &Promised, ends: &Ends, cause: Cause) {
+/// Restores the groups and votes from the `promises` file, and marks for repair the logs that no longer end where they
+/// did.
+fn mark(journal: &mut Recovered, promised: &PromiseRecord, ends: &Ends, cause: Cause) {
     let groups: &mut BTreeMap<GroupId, GroupLog> = &mut journal.groups;
     // Such a group was removed, or its creation was never completed.
     for (_, log) in groups.iter_mut().filter(|(group, _)| !promised.groups.contains_key(group)) {

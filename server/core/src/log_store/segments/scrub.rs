@@ -60,7 +60,7 @@ fn report(error: &LogStoreError) -> Scrubbed {
 
 struct Verified {
     bytes: u64,
-    /// Whether they end with the last record that the pass reads in this segment.
+    /// Whether the verified records include the last one that this pass reads in the segment.
     is_at_end: bool,
 }
 

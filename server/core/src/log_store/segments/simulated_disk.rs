@@ -14,7 +14,7 @@ use super::files::{FileSystem, RawFile};
 
 const SECTOR_BYTES: usize = 512;
 
-/// A directory of files; clones are the same one.
+/// A simulated directory of files. Clones share the same files.
 #[derive(Debug, Clone, Default)]
 pub(super) struct SimulatedDisk(Arc<Mutex<Disk>>);
 
@@ -40,15 +40,15 @@ struct Inode {
 /// The errors to inject.
 #[derive(Debug, Default, Clone)]
 pub(super) struct Faults {
-    /// After so many more changes the power is gone; the change in question is made half.
+    /// Number of changes until the power fails; the last of them is only half applied.
     pub(super) changes_left: Option<usize>,
-    /// Bytes by which files may grow yet.
+    /// Remaining free space, in bytes.
     pub(super) space_left: Option<usize>,
     /// The next write fails, once.
     pub(super) write_error: bool,
-    /// The next sync fails, once, and what it was about counts as clean from then on.
+    /// The next sync fails, once, and its dirty pages count as clean from then on.
     pub(super) sync_error: bool,
-    /// Writes write no more than this at once.
+    /// Maximum number of bytes that one write call writes.
     pub(super) write_bytes_max: Option<usize>,
 }
 
@@ -64,7 +64,7 @@ pub(super) struct Counts {
 pub(super) enum Loss {
     Everything,
     Nothing,
-    /// Each sector is old or new, as it happens.
+    /// Each sector is randomly old or new.
     Sectors,
     /// The last sector of each file is new, and all others are old.
     AllButLastSector,
@@ -83,7 +83,7 @@ impl SimulatedDisk {
         self.lock().counts
     }
 
-    /// The machine starts again, with what is left.
+    /// Simulates a power loss and a restart with the data that survived.
     pub(super) fn lose_power(&self, loss: Loss, rng: &mut ChaCha8Rng) {
         let mut disk = self.lock();
         disk.faults = Faults::default();

@@ -23,7 +23,7 @@ pub(super) const SMALL: Options = Options { segment_bytes: 4096, preparation: Pr
 #[derive(Debug, Default)]
 pub struct SimulatedLog {
     pub(super) journal: SimulatedDisk,
-    /// The directory of the promises.
+    /// The directory of the `promises` file.
     pub(super) outside: SimulatedDisk,
 }
 
@@ -42,7 +42,7 @@ pub enum LogDamage {
     RemoveFile,
     /// The directory of the journal is gone.
     RemoveDirectory,
-    /// The file of the promises is gone.
+    /// The `promises` file is deleted.
     RemovePromises,
 }
 
@@ -59,10 +59,10 @@ impl LogDamage {
     ];
 }
 
-/// The record that has an entry.
+/// The record that contains a given entry.
 #[derive(Debug, Clone)]
 pub struct EntryRecord {
-    /// All entries of the group that it has.
+    /// The indices of all of the group's entries in the record.
     pub entries: Vec<LogIndex>,
     file: String,
     offset: usize,

@@ -14,11 +14,11 @@ use crate::log_store::LogStoreError;
 
 use super::files::{FileSystem, Slot, io_error};
 
-/// Spares that are kept when segments are not needed any more; the other files are removed.
+/// Maximum number of spare files kept from segments that are no longer needed; further files are removed.
 const SPARES_MAX: usize = 2;
-/// A disk writes this much at once or not at all, so that a head is whole or gone.
+/// The unit that a disk writes atomically, so that a segment's head is either whole or missing.
 const SECTOR_BYTES: usize = 512;
-/// Zeros are written and synced in such pieces, so that the log's own syncs do not wait for long.
+/// Size of the chunks in which zeros are written and synced, so that the log's own syncs do not wait for long.
 const CHUNK_BYTES: usize = 1 << 20;
 /// Size of one write of zeros. Linux caches a write in folios of up to its size, and ext4 visits
 /// every block of a folio for each later write to it and each sync.
@@ -103,8 +103,8 @@ impl Spares {
         Ok(slot)
     }
 
-    /// Sees to it that there will be a file for the next segment, once a segment: where there is no
-    /// space for it, asking again and again would take what little there is from others.
+    /// Makes sure that there will be a file for the next segment. It tries once per segment: on a full disk, retries
+    /// would take the remaining space from others.
     pub(super) fn want_one(&mut self) {
         if std::mem::take(&mut self.is_wanted) {
             self.collect();
@@ -115,7 +115,7 @@ impl Spares {
         }
     }
 
-    /// A prepared file, made from this one or a new one, however long it takes.
+    /// Prepares a spare from `old` or from a new file, and blocks until it is ready.
     pub(super) fn prepare_now(&mut self, old: Option<Slot>) -> Result<(), LogStoreError> {
         let slot = match old {
             Some(slot) => slot,
@@ -133,7 +133,7 @@ impl Spares {
         }
     }
 
-    /// Takes back a file without live data. That must be durable before.
+    /// Takes back a file without live data. The records that freed it must be durable already.
     pub(super) fn give_back(&mut self, slot: Slot) {
         self.collect();
         let enough = self.shelf.len() + self.under_way >= SPARES_MAX;
@@ -157,7 +157,7 @@ impl Spares {
         }
     }
 
-    /// The queue has no limit of its own: there is at most one job for each file.
+    /// Queues a job. The queue needs no limit, because there is at most one job for each file.
     fn order(&mut self, job: Job) {
         self.under_way += usize::from(!matches!(job, Job::Remove(_)));
         match &self.jobs {

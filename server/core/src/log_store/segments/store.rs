@@ -19,7 +19,7 @@ use super::groups::{GroupLog, Location, Segments};
 use super::item::{self, Piece};
 use super::lost_end::{self, LostEnds};
 use super::marker::MarkerWriter;
-use super::promises::{PromiseFile, Promised, promises_differ};
+use super::promises::{PromiseFile, PromiseRecord, promises_differ};
 use super::record::{self, Header, Kind};
 use super::recovery::{Recovered, recover};
 use super::salvage::salvage;
@@ -35,9 +35,9 @@ pub(in crate::log_store) use super::spares::Preparation;
 const SEGMENT_BYTES: usize = 16 << 20;
 /// Finished segments that may be sparse before entries are moved.
 pub(super) const SPARSE_SEGMENTS_MAX: usize = 4;
-/// Size of a write, at most, because places in a file have 32 bits.
+/// Maximum size of a write, because file offsets have 32 bits.
 const WRITE_BYTES_MAX: usize = 1 << 30;
-/// Disk space for the sake of followers that catch up. A start reads all of it.
+/// Maximum disk space for entries that are kept only for lagging followers. A start reads all of it.
 const KEPT_BYTES_MAX: u64 = 4 << 30;
 /// Size of the entries that a repair gets from damaged files at a time, for all groups.
 const FRAGMENT_BYTES_MAX: u64 = 16 << 20;
@@ -71,41 +71,41 @@ pub struct SegmentLogStore {
     /// The entries in the files that are set aside, once a repair has asked for them.
     fragments: Option<FragmentIndex>,
     scrub_cursor: ScrubCursor,
-    /// Does the file of the promises lack a change?
+    /// Whether the `promises` file needs an update.
     has_new_promise: bool,
     /// The newest segment that was synced.
     durable_segment: u64,
-    /// Files were given back when this sequence number was durable.
+    /// The durable sequence number at the time when files were last freed.
     freed: u64,
-    /// The ends of the logs, for the trailer. No group leaves them, so that it never shrinks.
+    /// The ends of the logs, for the trailer. Groups are never removed from it, so that the trailer never shrinks.
     ends: Ends,
-    /// Files without live data once the record with this sequence number is durable.
+    /// Files that can be freed once the record with this sequence number is durable.
     given_up: Vec<(u64, Slot)>,
     /// Number of the segment that is written to.
     newest: u64,
     /// The position of the next record.
     place: usize,
-    /// The end of the head and of the moved entries. Before that a new segment would free nothing.
+    /// The offset at which the head and the moved entries end. Starting a new segment before then would free nothing.
     head_end: usize,
     /// Sequence number of the last record that was written.
     sequence: u64,
     /// Sequence number of the last record that was synced. Invariant: `durable <= sequence`.
     durable: u64,
-    /// The record that is written, and where its entries are; kept for their memory.
+    /// The record being written, and where its entries are; kept to reuse the allocations.
     buffer: Vec<u8>,
     pieces: Vec<Piece>,
     failed: bool,
 }
 
 impl SegmentLogStore {
-    /// Opens the log in this directory, which must exist. It keeps no promises outside of the
-    /// directory, so it refuses damage, and takes a lost last record for a torn write.
+    /// Opens the log in this directory, which must exist. Without a `promises` file outside of the directory, it
+    /// refuses damage, and takes a lost last record for a torn write.
     pub fn open(directory: &Path) -> Result<SegmentLogStore, LogStoreError> {
         let files = Arc::new(Directory(directory.to_owned()));
         SegmentLogStore::open_with(files, Options::STANDARD)
     }
 
-    /// Opens the log of a node, with its promises in the directory `outside`.
+    /// Opens the log of a node, with its `promises` file in the directory `outside`.
     #[cfg(feature = "rocksdb")]
     pub fn open_with_promises(
         directory: &Path,
@@ -127,7 +127,7 @@ impl SegmentLogStore {
         SegmentLogStore::resume(files, options, journal, None)
     }
 
-    /// Opens the log and its promises on any file systems. `was_used`: a missing log is a lost one.
+    /// Opens the log and its `promises` file on any file systems. With `was_used`, a missing log counts as lost.
     pub(super) fn open_guarded(
         files: Arc<dyn FileSystem>,
         outside: &dyn FileSystem,
@@ -135,7 +135,7 @@ impl SegmentLogStore {
         on_damage: OnDamage,
         was_used: bool,
     ) -> Result<SegmentLogStore, LogStoreError> {
-        let promised = Promised::read(outside)?;
+        let promised = PromiseRecord::read(outside)?;
         let (journal, damage) = salvage(&*files, promised.as_ref(), on_damage)?;
         if let Some(text) = damage.map(|damage| damage.to_string()) {
             tracing::warn!("{}; the peers will repair it", text.lines().next().unwrap_or_default());
@@ -245,8 +245,8 @@ impl SegmentLogStore {
         Ok(place)
     }
 
-    /// Begins a new segment with a head, and with what is needed of sparse segments if there are
-    /// more than this.
+    /// Begins a new segment with a head record. If there are more than `sparse_max` segments, the live entries of
+    /// sparse ones move into it.
     fn start_segment(&mut self, sparse_max: usize) -> Result<(), LogStoreError> {
         let slot = self.spares.take()?;
         let number = self.newest + 1;
@@ -362,7 +362,7 @@ impl SegmentLogStore {
         self.groups.get(&batch.group).map_or(Term(0), |log| log.at(index).term)
     }
 
-    /// Writes the trailer and the promises again if either is damaged. Returns whether it did.
+    /// Rewrites the trailer and the `promises` file if either is damaged. Returns whether it did.
     fn mend_trailer_and_promises(&mut self) -> Result<bool, LogStoreError> {
         let slot = &self.segments.get(self.newest).slot;
         let uncached = slot.uncached().ok().flatten();

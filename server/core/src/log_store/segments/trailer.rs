@@ -21,8 +21,8 @@ use super::record::{self, HEADER_BYTES, Header, Kind};
 pub(super) const SECTOR_BYTES: usize = 512;
 const END_BYTES: usize = 20;
 const ENDS_PER_SECTOR: usize = (SECTOR_BYTES - HEADER_BYTES) / END_BYTES;
-/// One page, with room for more groups than a node hosts. The repair of any further group asks the
-/// leader for its target.
+/// Maximum number of sectors in a trailer: one page, which fits more groups than a node hosts. The repair of any
+/// further group asks the leader for its target.
 const SECTORS_MAX: usize = 8;
 
 /// The last position of each group's log.

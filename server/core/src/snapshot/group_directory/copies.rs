@@ -70,10 +70,10 @@ impl GroupDirectory {
     }
 }
 
-/// The use that a storage engine makes of a file of a closed state.
+/// How a storage engine uses a file of a closed state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FileUse {
-    /// It only reads it.
+    /// The engine only reads the file, so copies can share it.
     Shared,
     Changed,
     Unneeded,

@@ -1,4 +1,4 @@
-//! Long answers, of which the last ones are remembered.
+//! Tests of long answers, of which sessions keep only the most recent.
 
 use bytes::Bytes;
 use prost::Message;

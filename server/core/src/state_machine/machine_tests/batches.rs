@@ -1,4 +1,4 @@
-//! Runs of entries: positions, configurations, and what must not be seen of where they are cut.
+//! Tests of batches of entries: positions, configurations, and that batch boundaries have no visible effect.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! A state machine on each kind of store, and short words for commands.
+//! Test fixture: a state machine on each kind of store, and shorthands for commands.
 
 use bytes::Bytes;
 
@@ -171,7 +171,7 @@ impl dyn Machine + '_ {
     }
 }
 
-/// An entry as a leader writes it that allows [`SESSIONS_MAX`] sessions.
+/// An entry as written by a leader that allows [`SESSIONS_MAX`] sessions.
 pub(super) fn entry(index: u64, command: &LogCommand) -> CommittedEntry {
     let mut command = command.clone();
     command.limit_sessions(SESSIONS_MAX as u64, 0);

@@ -1,5 +1,5 @@
-//! Groups are added while clients write and read, by several coordinators at once, each of which
-//! may rest for ever long between two steps; clients use maps of any age. Every answer is checked.
+//! Groups are added while clients write and read. Several coordinators run at once, each of which may pause for any
+//! time between two steps, and clients use maps of any age. Every answer is checked.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -49,7 +49,7 @@ enum Act {
     },
 }
 
-/// The first one does most of the work, so that the others fall behind it.
+/// Chooses a coordinator. The first one does most of the work, so that the others fall behind it.
 fn coordinator() -> impl Strategy<Value = usize> {
     prop_oneof![6 => Just(0), 1 => 1..COORDINATORS]
 }
@@ -191,8 +191,8 @@ impl World {
         }
     }
 
-    /// Has no effect, which the next reads and writes would see, and no other answer than the
-    /// first.
+    /// Retries an acknowledged write, which must get the same answer and have no effect that later operations would
+    /// see.
     fn repeat(&mut self, client: u64, write: usize, map: usize) {
         let acknowledged = &self.clients[&client].acknowledged;
         if acknowledged.is_empty() {
@@ -232,7 +232,7 @@ impl World {
         }
     }
 
-    /// Replaces the map by the one that follows it, if it is still the one before.
+    /// Replaces the map by `after`, if the current map is still its predecessor.
     fn change(&mut self, after: ShardMap) -> bool {
         let expected = if after.version == 2 { 0 } else { after.version - 1 };
         let map = after.encode_map().into();
@@ -276,7 +276,7 @@ impl World {
         self.coordinators[coordinator] = own;
     }
 
-    /// False if it did not fit: then the coordinator looks at the map again.
+    /// Performs a coordinator's step. Returns false on a mismatch, after which the coordinator rereads the map.
     fn take(&mut self, own: &mut Coordinator, todo: Todo) -> bool {
         let Some(migration) = own.map.as_ref().and_then(|map| map.migration.clone()) else {
             return false;

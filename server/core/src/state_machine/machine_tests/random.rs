@@ -1,5 +1,5 @@
-//! Random commands: how entries are cut into runs, restarts and the kind of store cannot be seen,
-//! indexes agree with what they index, and the events tell the whole story.
+//! Property tests with random commands: batch boundaries, restarts and the kind of store have no visible effect,
+//! indexes agree with their records, and the events describe every change.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ fn name() -> impl Strategy<Value = Bytes> {
     prop::sample::select(vec!["", "a", "b", "bb", "c"]).prop_map(bytes)
 }
 
-/// The id of a lease, which may live: they are log indexes.
+/// A lease id that may or may not exist; lease ids are log indexes.
 fn lease() -> impl Strategy<Value = u64> {
     prop_oneof![2 => Just(0), 5 => 1u64..12]
 }
@@ -90,7 +90,7 @@ fn runs() -> impl Strategy<Value = Vec<(usize, bool)>> {
     prop::collection::vec((1usize..12, any::<bool>()), 60)
 }
 
-/// All that can be seen of a machine that applied a log.
+/// The observable state of a machine that has applied a log.
 #[derive(Debug, PartialEq)]
 struct Seen {
     dump: Dump,
@@ -137,7 +137,7 @@ fn check_indexes(dump: &Dump) {
     assert!(dump.sessions.len() <= SESSIONS_MAX);
 }
 
-/// Replays the events, and finds the state that is there.
+/// Checks that replaying the events gives the stored state.
 fn check_events(seen: &Seen) {
     let mut keys: BTreeMap<Bytes, Versioned> = BTreeMap::new();
     let mut last = (0, Bytes::new());

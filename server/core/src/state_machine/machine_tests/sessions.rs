@@ -64,8 +64,8 @@ fn a_session_that_is_opened_again_is_kept() {
     });
 }
 
-/// Uses of a session, of which opening it again is one, save it from expiry. What was in memory
-/// only would be lost by the restart.
+/// Using a session, which includes opening it again, protects it from expiry. The restart checks that this is stored,
+/// and not only in memory.
 #[test]
 fn the_least_recently_used_session_expires_also_after_a_restart() {
     for restart in [false, true] {

@@ -138,7 +138,7 @@ impl SnapshotStore for MemoryStateStore {
 }
 
 impl MemoryStateStore {
-    /// Shares the bytes of keys and values with the state.
+    /// An image of the state, which shares the bytes of keys and values with it.
     fn image(&self) -> Image {
         let key = |(key, versioned): (&Bytes, &Versioned)| ImageKey {
             key: key.clone(),

@@ -24,7 +24,7 @@ use crate::state_machine::size::{CompactionWork, StateSize};
 use crate::state_machine::snapshots::{SnapshotStore, SnapshotWork};
 use crate::state_machine::store::StateStoreError;
 
-/// RocksDB keeps the name of its manifest in a file `CURRENT` of its own.
+/// The options of a group's directory. Every RocksDB checkpoint has its own file `CURRENT`, which names its manifest.
 pub(super) const DIRECTORY: DirectoryOptions =
     DirectoryOptions { limits: SnapshotLimits::STANDARD, landmark: "CURRENT" };
 

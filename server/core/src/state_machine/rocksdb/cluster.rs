@@ -15,7 +15,7 @@ use crate::state_machine::StateStoreError;
 use crate::state_machine::rocksdb_records::{CLUSTER, GROUP, decode, number};
 use crate::types::GroupId;
 
-/// The operation that the error for a state of another cluster or group names.
+/// The operation named in the error for a state that belongs to another cluster or group.
 const OTHER_CLUSTER: &str = "use a state";
 
 /// The cluster of the node that has a state open. A new node learns it only after its start.
@@ -51,7 +51,7 @@ impl OwnCluster {
         self.owner().map_or(Ok(()), |owner| owner.mark(files))
     }
 
-    /// Adds the records to each batch, up to the first batch for which the cluster is known.
+    /// Adds the cluster and group records to each batch, up to the first batch for which the cluster is known.
     pub(super) fn record(&mut self, batch: &mut WriteBatch) {
         if !self.is_recorded
             && let Some(group) = self.group
@@ -62,7 +62,7 @@ impl OwnCluster {
         }
     }
 
-    /// Adds the records durably to a state that an earlier release wrote.
+    /// Durably adds the cluster and group records to a state that an earlier release wrote without them.
     pub(super) fn record_if_missing(&self, db: &DB) -> Result<(), StateStoreError> {
         let Some(group) = self.group else { return Ok(()) };
         let id = self.id();
@@ -74,7 +74,7 @@ impl OwnCluster {
     }
 }
 
-/// A node that does not know its cluster yet records only the group.
+/// Writes the cluster and group records. A node that does not know its cluster yet records only the group.
 fn put_owner(batch: &mut WriteBatch, cluster: &ClusterId, group: GroupId) {
     if cluster.is_known() {
         batch.put(CLUSTER, cluster.encode_to_vec());

@@ -13,7 +13,7 @@ use rocksdb::{DB, ReadOptions};
 
 use super::{RocksdbStateStore, engine};
 use crate::cluster_id::ClusterId;
-use crate::removal::{self, Ground};
+use crate::removal::{self, RemovalReason};
 use crate::snapshot::{CheckedSide, SnapshotError, SnapshotToCheck};
 use crate::state_machine::StateStoreError;
 
@@ -32,7 +32,7 @@ impl Damage {
         Damage { note: Some(group_directory.join(NOTE)), found: OnceLock::new() }
     }
 
-    /// For a state that is only read: it leaves no note.
+    /// A tracker for a read-only state, which writes no damage note to disk.
     pub(super) fn in_memory() -> Damage {
         Damage { note: None, found: OnceLock::new() }
     }
@@ -63,7 +63,7 @@ impl Damage {
     pub(super) fn clear_if_intact(&self, db: &DB) -> Result<(), StateStoreError> {
         read_all(db)?;
         let Some(note) = &self.note else { return Ok(()) };
-        removal::remove(note, Ground::Replaced).map_err(|error| StateStoreError::Engine {
+        removal::remove(note, RemovalReason::Replaced).map_err(|error| StateStoreError::Engine {
             what: "delete the note of damage",
             reason: format!("{}: {error}", note.display()),
         })
@@ -102,7 +102,7 @@ pub(super) fn failed_check(error: &StateStoreError) -> SnapshotError {
     SnapshotError::Engine { what: "check a snapshot", reason: error.to_string() }
 }
 
-/// RocksDB reports a missing manifest or table as an error of the file system.
+/// Classifies an error of opening a database. RocksDB reports a missing manifest or table as an I/O error.
 pub(super) fn open_error(error: &rocksdb::Error) -> StateStoreError {
     if error.as_ref().starts_with("IO error: No such file or directory") {
         return StateStoreError::Corrupt(error.to_string());

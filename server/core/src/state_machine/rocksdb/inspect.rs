@@ -40,7 +40,7 @@ impl RocksdbStateStore {
         )
     }
 
-    /// Like [`Self::open_read_only`], and reads the tables past the kernel's cache.
+    /// Like [`Self::open_read_only`], but reads the tables bypassing the page cache.
     pub(super) fn open_uncached(directory: &Path) -> Result<RocksdbStateStore, StateStoreError> {
         let mut options = Options::default();
         let landmark = UncachedFile::open(&directory.join(DIRECTORY.landmark));
@@ -48,8 +48,8 @@ impl RocksdbStateStore {
         RocksdbStateStore::open_read_only_with(directory, options, BlockBasedOptions::default())
     }
 
-    /// Opens a snapshot that must be at this position. RocksDB takes a manifest that was cut for the
-    /// manifest of an older state, and reports no error.
+    /// Opens a snapshot that must be at this position. RocksDB mistakes a truncated manifest for that of an older
+    /// state, and reports no error.
     pub fn open_snapshot(
         files: &Path,
         position: LogPosition,

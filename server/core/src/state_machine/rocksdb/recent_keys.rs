@@ -18,7 +18,7 @@ const RECORD_BYTES_MAX: usize = 4 << 10;
 /// Memory of a record besides its key and value, roughly.
 const OVERHEAD_BYTES: usize = 128;
 
-/// Two generations of keys. When the young one is full it replaces the old one.
+/// A cache of recently written keys, in two generations. When the young one is full it replaces the old one.
 pub(super) struct RecentKeys {
     young: HashMap<Box<[u8]>, Versioned>,
     old: HashMap<Box<[u8]>, Versioned>,
@@ -33,7 +33,7 @@ impl RecentKeys {
         RecentKeys { young, old, young_bytes: 0, generation_bytes_max: bytes_max / 2 }
     }
 
-    /// The record of a key. None says nothing about the key.
+    /// The cached record of a key. `None` is a cache miss; the key may still exist.
     pub(super) fn get(&self, key: &[u8]) -> Option<&Versioned> {
         self.young.get(key).or_else(|| self.old.get(key))
     }

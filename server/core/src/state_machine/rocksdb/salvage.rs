@@ -9,7 +9,7 @@ use rocksdb::{DB, Options, ReadOptions};
 use super::damage::open_error;
 use super::inspect::OPEN_FILES_MAX;
 use super::{RecentKeys, RocksdbStateStore, engine, get};
-use crate::removal::{self, Ground};
+use crate::removal::{self, RemovalReason};
 use crate::shard::Sharding;
 use crate::state_machine::rocksdb_records::{
     APPLIED, KIND_KEY, SHARDING, decode, decode_applied, split_versioned, versioned,
@@ -112,7 +112,7 @@ impl DamagedState {
         };
         let what = "list the intact tables";
         link().map_err(|error| StateStoreError::Engine { what, reason: error.to_string() })?;
-        removal::rebuild_manifest(scratch, Ground::Unfinished)
+        removal::rebuild_manifest(scratch, RemovalReason::Unfinished)
             .map_err(|error| engine(what, &error))?;
         names.retain(|name| !scratch.join(name).exists());
         names.sort();

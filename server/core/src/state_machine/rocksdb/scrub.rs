@@ -15,14 +15,14 @@ use super::RocksdbStateStore;
 use super::checkpoint::DIRECTORY;
 use super::damage::open_error;
 use crate::medium::{self, Condition};
-use crate::removal::{self, Ground};
+use crate::removal::{self, RemovalReason};
 use crate::snapshot::{GroupDirectory, SnapshotSource};
 use crate::state_machine::{ScrubProgress, ScrubStep, ScrubWork, StateStoreError};
 
-/// The pass that is under way.
+/// The scrub pass in progress, if any.
 pub(super) type SharedPass = Arc<Mutex<Option<Pass>>>;
 
-/// The rest of a pass. It keeps no snapshot from being deleted.
+/// The remaining work of a scrub pass. It does not keep any snapshot from being deleted.
 pub(super) struct Pass {
     /// The directory of the state, which changes when a snapshot is installed.
     state: PathBuf,
@@ -38,7 +38,7 @@ struct Scratch(PathBuf);
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        if let Err(error) = removal::remove(&self.0, Ground::Unfinished) {
+        if let Err(error) = removal::remove(&self.0, RemovalReason::Unfinished) {
             tracing::warn!("delete {}: {error}", self.0.display());
         }
     }
@@ -173,7 +173,8 @@ impl Scrub {
     }
 }
 
-/// RocksDB reads the manifest and its name through the cache, so the disk must have the same bytes.
+/// Checks that the manifest and the file that names it are the same on disk as in the page cache, through which RocksDB
+/// reads them.
 fn check_manifest(files: &Path) -> Result<(), StateStoreError> {
     let landmark = files.join(DIRECTORY.landmark);
     let line = String::from_utf8(read_same_as_cache(&landmark)?).unwrap_or_default();

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use super::{RECENT_KEYS_SHARE, RocksdbStateStore};
 
-/// All states together have the memory of so many write buffers of the configured size.
+/// Total write buffer memory of all states, as a multiple of the configured buffer size.
 const BUFFERS: usize = 2;
-/// RocksDB allocates a buffer in so many blocks.
+/// Number of blocks in which RocksDB allocates a write buffer.
 const BLOCKS: usize = 8;
 const BLOCK_BYTES_MAX: usize = 1 << 20;
 /// The size of the first level of files, in buffers. Each compaction of new files rewrites it.
@@ -17,12 +17,12 @@ const LEVEL_BUFFERS: usize = 8;
 
 /// The states that share their memory. Each holds a clone while it is open, and their owner one more.
 #[derive(Debug, Clone, Default)]
-pub(in crate::state_machine) struct Sharers(Arc<()>);
+pub(in crate::state_machine) struct MemorySharers(Arc<()>);
 
 /// The write buffer of one state.
 #[derive(Debug)]
 pub(super) struct WriteBuffer {
-    sharers: Sharers,
+    sharers: MemorySharers,
     configured_bytes: usize,
     bytes: usize,
 }
@@ -30,10 +30,10 @@ pub(super) struct WriteBuffer {
 impl WriteBuffer {
     /// A buffer that is not shared.
     pub(super) fn new(bytes: usize) -> WriteBuffer {
-        WriteBuffer { sharers: Sharers::default(), configured_bytes: bytes, bytes }
+        WriteBuffer { sharers: MemorySharers::default(), configured_bytes: bytes, bytes }
     }
 
-    /// The size that it should have. It changes in steps, because each change writes a file.
+    /// The size that this buffer should have. It changes in steps, because each change writes a file.
     fn share_bytes(&self) -> usize {
         let states = Arc::strong_count(&self.sharers.0) - 1;
         self.configured_bytes / (states.next_power_of_two() / BUFFERS).max(1)
@@ -42,7 +42,7 @@ impl WriteBuffer {
 
 impl RocksdbStateStore {
     /// From now on this state shares its memory for writes with the others of `sharers`.
-    pub(in crate::state_machine) fn share_memory(&mut self, sharers: &Sharers) {
+    pub(in crate::state_machine) fn share_memory(&mut self, sharers: &MemorySharers) {
         self.write_buffer.sharers = sharers.clone();
     }
 

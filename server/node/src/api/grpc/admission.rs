@@ -20,7 +20,7 @@ struct Shared {
     drained: Notify,
 }
 
-/// A number of running requests, which are counted until this is dropped.
+/// A guard that counts some requests as running until it is dropped.
 #[derive(Debug)]
 pub(super) struct Admitted {
     shared: Arc<Shared>,
@@ -37,7 +37,7 @@ impl Admission {
         }))
     }
 
-    /// A counter for many requests, none yet; see [`Admitted::enter`].
+    /// A guard that counts no request yet; see [`Admitted::enter`].
     pub(super) fn counter(&self) -> Admitted {
         Admitted { shared: Arc::clone(&self.0), count: 0 }
     }

@@ -1,4 +1,4 @@
-//! The sizes of answers, and the way of a call's answer from the node's threads to the call.
+//! Computes the sizes of answers, and passes a call's answer from the node's threads to the call.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
@@ -16,12 +16,13 @@ use crate::driver::{AnswerSink, Answered, Ask, NodeError, NodeHandle};
 /// Memory of a key in a page, besides its bytes and those of its value.
 const KEY_OVERHEAD_BYTES: usize = 192;
 
-/// An answer that is counted as unread, or the size of one that was dropped for lack of room.
+/// An answer with its charge against the memory for unread replies, or the size of an answer that was dropped for lack
+/// of it.
 pub(super) type Counted = Result<(Answered, Charge), usize>;
 
 struct Call {
     account: Account,
-    /// None after the answer.
+    /// The waiting caller; `None` once it is answered.
     waiting: Mutex<Option<Waiting>>,
 }
 
@@ -81,7 +82,7 @@ pub(super) fn size_of_answer(answered: &Answered) -> (Access, usize) {
     }
 }
 
-/// The same for the answer of another node, or of all groups.
+/// Like `size_of_answer`, for the response of another node, or of all groups.
 pub(super) fn size_of_response(response: &Response) -> (Access, usize) {
     let bytes = response.encoded_len();
     match response {

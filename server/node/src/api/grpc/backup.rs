@@ -22,13 +22,14 @@ use crate::backup::{Record, SnapshotExport};
 use crate::driver::Administer;
 use crate::security::{Credential, Right};
 
-/// Streams that one port sends at once.
+/// Maximum number of concurrent backup streams on one port.
 const STREAMS_MAX: usize = 4;
-/// Chunks that may wait for a slow client.
+/// Maximum number of chunks buffered for a slow client.
 const CHUNKS_MAX: usize = 2;
-/// A stream ends if its client reads nothing for so long, because it keeps a snapshot on disk.
+/// A stream ends if its client reads nothing for this long, because the stream keeps a snapshot on disk.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
-/// A request for a snapshot may be answered by one that began earlier, but not twice.
+/// Number of attempts to get a fresh snapshot. A request may be answered by a snapshot that began earlier, but not
+/// twice.
 const SNAPSHOT_ATTEMPTS: usize = 3;
 
 type Chunks = mpsc::Sender<BackupChunk>;
@@ -78,8 +79,8 @@ impl Backup for BackupService {
     }
 }
 
-/// The chunks that a task sends, and then its error. The error needs no room among the chunks, so
-/// that a stream ends without one only if it is complete.
+/// Streams the chunks that a task sends, and then its error. The error bypasses the chunk buffer, so a stream ends
+/// without an error only if it is complete.
 fn spawn_stream<F: Future<Output = Result<(), Refusal>> + Send + 'static>(
     task: impl FnOnce(Chunks) -> F,
 ) -> BoxedChunks {

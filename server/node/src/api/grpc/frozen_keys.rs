@@ -14,7 +14,7 @@ use server_core::types::GroupId;
 use super::operation;
 use crate::resharding::ShardMapCache;
 
-/// Cheap to clone.
+/// Tracks the keys that a group is known to refuse during a migration. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(super) struct FrozenKeys {
     shards: ShardMapCache,
@@ -26,7 +26,7 @@ struct Handover {
     /// The version of the shard map during the handover.
     version: u64,
     from: GroupId,
-    /// The map after it.
+    /// The shard map after the handover.
     after: Shards,
 }
 

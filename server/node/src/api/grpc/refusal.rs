@@ -33,7 +33,7 @@ pub(super) struct Refusal {
     pub(super) excess: Option<Box<Excess>>,
     /// For a watch that starts too early: the first revision that is still in memory.
     pub(super) first_revision: u64,
-    /// Would another attempt on this node only keep the client from trying another node?
+    /// Whether retrying on this node is pointless, and would only keep the client from trying another node.
     pub(super) is_final: bool,
 }
 
@@ -49,7 +49,7 @@ pub(super) struct Excess {
 }
 
 impl Refusal {
-    /// An error of a request that had no effect for certain.
+    /// The error of a request that certainly had no effect.
     pub(super) fn definite(kind: ErrorKind, message: impl Into<String>) -> Refusal {
         Refusal {
             kind,
@@ -69,7 +69,7 @@ impl Refusal {
         Refusal { excess, ..Refusal::definite(ErrorKind::LimitExceeded, message) }
     }
 
-    /// A voter of the group has no room for more data.
+    /// The error for a write when a voter of the group is out of space.
     fn out_of_space(limit: SpaceLimit, max: u64) -> Refusal {
         let message = match limit {
             SpaceLimit::Disk => format!(

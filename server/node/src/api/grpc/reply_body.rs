@@ -16,14 +16,14 @@ use tonic::{Response, Status};
 
 use super::unread::{Account, Charge, PAUSE_MAX};
 
-/// An extension of a response: the body that replaces tonic's.
+/// A response extension with the body that replaces tonic's.
 #[derive(Clone)]
 struct OwnBody(Arc<Mutex<Option<Body>>>);
 
 struct CountedBody {
     body: Body,
     account: Account,
-    /// A call's answer is counted until it is encoded. It has room, so it never pauses.
+    /// The charge for a unary call's answer, held until it is encoded. Its memory is granted, so the body never pauses.
     answer: Option<Arc<Charge>>,
     is_stream: bool,
     pause: Option<Pin<Box<Sleep>>>,
@@ -66,7 +66,7 @@ impl Account {
     }
 }
 
-/// A gRPC message follows a flag for compression and its size.
+/// Encodes a gRPC message with its prefix: a compression flag and the length.
 fn encode(message: &impl Message) -> Bytes {
     let size = message.encoded_len();
     let mut bytes = Vec::with_capacity(5 + size);

@@ -13,7 +13,7 @@ use crate::security::{Credential, Right};
 
 /// A stream that ends when its client loses a right.
 struct Revocable<S> {
-    /// None after the end.
+    /// The wrapped stream; `None` once it has ended.
     stream: Option<S>,
     revoked: Pin<Box<dyn Future<Output = ()> + Send>>,
 }

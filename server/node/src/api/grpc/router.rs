@@ -190,7 +190,7 @@ impl Api {
         self.stop_wanted.send_replace(true);
     }
 
-    /// Refuses a call that names another cluster, or for whose reply there would be no room.
+    /// Refuses a call that names another cluster, or whose reply would exceed the memory for unread replies.
     pub(in crate::api) fn admit_call<B>(&self, call: &http::Request<B>) -> Result<Account, Status> {
         let named = call.headers().get(CLUSTER_HEADER).and_then(|named| named.to_str().ok());
         if let Some(named) = named.and_then(ClusterId::parse)
@@ -208,7 +208,7 @@ impl Api {
         Ok(account)
     }
 
-    /// The unread replies of the connection of a call with these extensions.
+    /// The account of unread replies for the connection that these call extensions belong to.
     pub(super) fn account(&self, extensions: &http::Extensions) -> Account {
         self.unread.account(extensions.get::<ConnectionHandle>().cloned())
     }
@@ -491,7 +491,7 @@ fn metrics_of_groups(metrics: &Metrics, shards: &Shards) -> BTreeMap<GroupId, Ar
     shards.groups().map(|group| (group, metrics.group(group.0))).collect()
 }
 
-/// The reply has another type than the request. This is a defect.
+/// The error for a reply whose type does not match the request. This is a bug.
 fn wrong_reply() -> Refusal {
     let message = "the leader's reply does not fit the request";
     Refusal { indefinite: true, ..Refusal::definite(ErrorKind::Unspecified, message) }

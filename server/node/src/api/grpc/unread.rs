@@ -27,33 +27,33 @@ use tonic::Status;
 use super::refusal::{Access, Refusal};
 use crate::security::ConnectionHandle;
 
-/// The share of one connection.
+/// Limit on the unread replies of one connection, in bytes.
 const CONNECTION_BYTES_MAX: usize = 48 << 20;
-/// The node's limit for large reads ...
+/// A large reply to a read is admitted while the node's unread bytes are below this.
 const READ_BYTES_MAX: usize = 96 << 20;
-/// ... for large replies to writes, which cannot be repeated ...
+/// A large reply to a write is admitted while the node's unread bytes are below this. Writes cannot be repeated.
 const WRITE_BYTES_MAX: usize = 112 << 20;
-/// ... for a large reply to a connection that has nearly nothing waiting ...
+/// A large reply to a connection with almost nothing unread is admitted while the node's unread bytes are below this.
 pub(super) const LARGE_BYTES_MAX: usize = 144 << 20;
-/// ... and for small replies.
+/// A small reply is admitted while the node's unread bytes are below this.
 const ALL_BYTES_MAX: usize = 192 << 20;
 /// Size up to which a reply is small. A connection with no more than this waiting always has room
 /// for a small reply.
 pub(super) const SMALL_BYTES: usize = 16 << 10;
-/// Memory of an answer besides its keys and values ...
+/// Memory overhead of an answer, besides its keys and values.
 const ANSWER_OVERHEAD_BYTES: usize = 256;
-/// ... and of a frame, which keeps the buffers of its stream alive.
+/// Memory overhead of a frame, which keeps the buffers of its stream alive.
 const FRAME_OVERHEAD_BYTES: usize = 8 << 10;
-/// Calls that may wait for room. They must not take all places for requests.
+/// Maximum number of calls that wait for reply memory. They must not take all request slots.
 const WAITING_MAX: usize = 1_024;
-/// A frame is overdue after this time ...
+/// Minimum time after which an unsent frame is overdue.
 const FRAME_TIME: Duration = Duration::from_secs(2);
-/// ... and up to this much more, as its connection's share fills.
+/// Maximum extra time before a frame is overdue; it grows as the connection's share of memory fills.
 const FULL_SHARE_TIME: Duration = Duration::from_secs(3);
-/// The longest pause between two looks for room.
+/// Maximum interval between two checks for free reply memory.
 pub(super) const PAUSE_MAX: Duration = Duration::from_millis(100);
 
-/// The unread replies of a node. Cheap to clone.
+/// Counts the memory of a node's replies that clients have not read yet. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(crate) struct Unread(Arc<Shared>);
 
@@ -71,7 +71,7 @@ struct Frames {
     by_due: BTreeMap<(Instant, u64), ConnectionHandle>,
 }
 
-/// The unread replies of one connection, or of a call from within the process. Cheap to clone.
+/// Counts the unread replies of one connection, or of a call from within the process. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(in crate::api) struct Account {
     node: Arc<Shared>,
@@ -79,7 +79,7 @@ pub(in crate::api) struct Account {
     is_patient: bool,
 }
 
-/// Bytes that are counted until this is dropped.
+/// A guard that counts bytes against an `Account` until it is dropped.
 #[derive(Debug)]
 pub(super) struct Charge {
     account: Account,
@@ -125,7 +125,7 @@ impl Account {
         self.connection.as_ref().map_or(0, |it| it.unread().bytes.load(Relaxed))
     }
 
-    /// The account for replies without a deadline, which leave the last room to requests.
+    /// The account for replies without a deadline, which leave the last reserve of memory to requests.
     pub(super) fn patient(&self) -> Account {
         Account { is_patient: true, ..self.clone() }
     }
@@ -135,7 +135,7 @@ impl Account {
         self.bytes() >= CONNECTION_BYTES_MAX
     }
 
-    /// Is there room for a reply of this size? If the node has none, it begins to make some.
+    /// Whether there is memory for a reply of this size. If the node has none, it closes the overdue connections.
     pub(super) fn has_room(&self, access: Access, bytes: usize) -> bool {
         let is_light = self.bytes() <= SMALL_BYTES;
         let limit = match (bytes <= SMALL_BYTES, is_light) {
@@ -200,7 +200,7 @@ impl Account {
         Err(Refusal::unread(Access::Read, bytes))
     }
 
-    /// The same bytes, counted until the connection has written them.
+    /// Wraps the bytes so that they are counted until the connection has written them.
     pub(super) fn send(&self, data: Bytes) -> Bytes {
         let Some(connection) = &self.connection else { return data };
         let charge = self.charge(data.len() + FRAME_OVERHEAD_BYTES);

@@ -33,7 +33,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Interval of the checks while the replica has no leader.
 const LEADERLESS_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// One of the watches that there may be.
+/// An open watch, which holds one of the node's limited watch permits.
 struct OpenWatch {
     api: Api,
     group: GroupId,

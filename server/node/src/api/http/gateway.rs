@@ -30,7 +30,7 @@ use crate::metrics::{Metrics, Operation, classic_text, exposition};
 use crate::security::{Caller, ConnectionHandle, Guard};
 use crate::transport::Directory;
 
-/// Time for the body to arrive, in addition to the time for the request itself.
+/// Time for the body to arrive, in addition to the request timeout.
 const BODY_PATIENCE: Duration = Duration::from_secs(1);
 
 /// The configuration of the gateway.
@@ -38,7 +38,7 @@ const BODY_PATIENCE: Duration = Duration::from_secs(1);
 pub struct GatewayConfig {
     /// This node.
     pub node: NodeId,
-    /// Size of a body, at most.
+    /// Maximum size of a request body.
     pub body_bytes_max: usize,
     /// Time limit for a request.
     pub request_timeout: Duration,

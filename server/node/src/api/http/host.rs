@@ -9,8 +9,8 @@ use std::net::IpAddr;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, header};
 
-/// Domains in which nobody can register a name: of this machine, of private networks and Docker, and
-/// of services in Kubernetes.
+/// Domains in which no public name can be registered: those of this machine, of private networks and Docker, and of
+/// services in Kubernetes.
 const PRIVATE_DOMAINS: [&str; 4] = [".localhost", ".internal", ".svc", ".cluster.local"];
 
 /// The `Host` header, if it contains the name of a web site: a public name with a dot that is in

@@ -8,7 +8,7 @@ use axum::response::{IntoResponse, Response};
 use super::reply::Failure;
 use crate::security::ConnectionHandle;
 
-/// Paths that are served on each connection.
+/// Paths that are served even on connections over the limit.
 const PROBES: [&str; 3] = ["/healthz", "/readyz", "/metrics"];
 
 /// Middleware of all routes. Refuses the request if its connection is over the limit.

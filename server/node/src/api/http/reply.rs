@@ -133,7 +133,7 @@ fn http_status(kind: ErrorKind) -> StatusCode {
     }
 }
 
-/// `{"revision": 7, "term": 2, "node": 1, "group": 0}`
+/// A response header as JSON, such as `{"revision": 7, "term": 2, "node": 1, "group": 0}`.
 pub(super) fn header_json(header: Option<ResponseHeader>) -> Value {
     let header = header.unwrap_or_default();
     json!({
@@ -142,7 +142,7 @@ pub(super) fn header_json(header: Option<ResponseHeader>) -> Value {
     })
 }
 
-/// `{"key": "a/b", "value": "text", "revision": 7, "version": 1, "lease": 0}`
+/// A key as JSON, such as `{"key": "a/b", "value": "text", "revision": 7, "version": 1, "lease": 0}`.
 pub(super) fn key_value_json(found: &KeyValue) -> Value {
     let mut object = json!({ "key": encode(&found.key) });
     match std::str::from_utf8(&found.value) {

@@ -24,18 +24,18 @@ pub(super) const FIRST: GroupId = GroupId(0);
 pub(super) type States = BTreeMap<GroupId, RocksdbStateStore>;
 
 /// The states of all groups, and the segments that each of them serves.
-pub(super) struct Holders<'a> {
+pub(super) struct KeyHolders<'a> {
     shards: Shards,
     ring: Ring,
     states: &'a States,
     served: BTreeMap<GroupId, Ownership>,
-    /// The source whose keys the map was about to move.
+    /// The source group whose keys were about to move, according to the map.
     next_source: Option<Source>,
 }
 
-impl<'a> Holders<'a> {
-    /// `states` has no group that the map has abandoned.
-    pub(super) fn new(map: ShardMap, states: &'a States) -> Result<Holders<'a>, NoGroups> {
+impl<'a> KeyHolders<'a> {
+    /// Works out which group serves which segments. `states` must have no group that the map has abandoned.
+    pub(super) fn new(map: ShardMap, states: &'a States) -> Result<KeyHolders<'a>, NoGroups> {
         let founded = map.groups.iter().filter(|group| group.addresses.is_empty());
         let founded: BTreeSet<GroupId> = founded.map(|group| GroupId(group.id)).collect();
         let first_ring = Ring::new(&founded, map.vnodes)?;
@@ -49,7 +49,8 @@ impl<'a> Holders<'a> {
             map.sources()?.into_iter().find(|source| !moved.contains(&source.group.0));
         let ring = map.ring()?;
         let shards = Shards::new(map)?;
-        let mut holders = Holders { shards, ring, states, served: served.collect(), next_source };
+        let mut holders =
+            KeyHolders { shards, ring, states, served: served.collect(), next_source };
         holders.settle_handover();
         Ok(holders)
     }

@@ -38,13 +38,13 @@ pub(super) struct Latest {
     pub(super) replayed: u64,
 }
 
-/// The states and logs that the survivors have of one group.
-pub(super) struct Remains<'a> {
+/// The states and logs of one group in the surviving data directories.
+pub(super) struct SurvivingCopies<'a> {
     group: GroupId,
     survivors: &'a [Survivor],
     /// The states with a known position, the newest first.
     states: Vec<StoredState<'a>>,
-    /// The directories of the other states.
+    /// The directories of the states whose position is unknown.
     unplaced: Vec<PathBuf>,
     /// The damaged tables of which no block can be read.
     lost_tables: BTreeSet<PathBuf>,
@@ -53,7 +53,7 @@ pub(super) struct Remains<'a> {
     end: LogPosition,
     /// The errors of the damaged states.
     pub(super) damage: Vec<BackupError>,
-    /// The signs of writes that the result lacks, in words.
+    /// Descriptions of the evidence of writes that the result lacks.
     pub(super) gaps: Vec<String>,
 }
 
@@ -78,7 +78,7 @@ struct LooseTables {
     ranges: Vec<RecordRange>,
 }
 
-impl<'a> Remains<'a> {
+impl<'a> SurvivingCopies<'a> {
     pub(super) fn of(survivors: &'a [Survivor], group: GroupId) -> Result<Self, BackupError> {
         let mut states = Vec::new();
         let mut unplaced = Vec::new();
@@ -112,7 +112,7 @@ impl<'a> Remains<'a> {
         let end = logs.end(states.first().map(|state| state.applied).unwrap_or_default());
         let gaps =
             survivors.iter().flat_map(|survivor| losses_after(survivor, group, end)).collect();
-        Ok(Remains {
+        Ok(SurvivingCopies {
             group,
             survivors,
             states,
@@ -289,8 +289,7 @@ impl<'a> Remains<'a> {
         loose
     }
 
-    /// Names the ranges that are unreadable in all unplaced states with entries after
-    /// `complete_up_to`.
+    /// Reports the ranges that are unreadable in all states of unknown position with entries after `complete_up_to`.
     fn note_unplaced_holes(&mut self, loose: &[LooseTables], complete_up_to: LogIndex) {
         let holes = loose
             .iter()
@@ -304,7 +303,7 @@ impl<'a> Remains<'a> {
         }
     }
 
-    /// Names the lost tables, unless other files have replaced them for certain.
+    /// Reports the lost tables, unless other files have certainly replaced them.
     fn note_lost_tables(&mut self) {
         if self.gaps.is_empty() && self.end.index.0 > 0 {
             return;
@@ -364,7 +363,7 @@ fn merge_before(
     Ok(keys)
 }
 
-/// Describes the signs in a survivor's log of entries after `end`.
+/// Describes the evidence, in a survivor's log, of entries after `end`.
 fn losses_after(survivor: &Survivor, group: GroupId, end: LogPosition) -> Vec<String> {
     let log = format!("the log of group {} on {}", group.0, survivor.name());
     let ahead =

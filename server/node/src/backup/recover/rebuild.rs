@@ -67,8 +67,8 @@ impl Rebuild {
         Ok(())
     }
 
-    /// The state machine would refuse all writes of a session whose record is lost. So they are
-    /// applied outside of the session, and retries are dropped here.
+    /// Strips a lost session from an entry. The state machine would refuse all its writes, so they are applied outside
+    /// of the session, and retries are dropped here.
     fn without_lost_session(&mut self, index: LogIndex, data: Bytes) -> Result<Bytes, BackupError> {
         let command = LogCommand::decode_entry(data.clone())
             .map_err(|source| StateMachineError::Command { index, source })?;

@@ -20,14 +20,14 @@ pub(super) struct Route<'a> {
     pub(super) gaps: Vec<Gap>,
 }
 
-/// Consecutive entries of one part.
+/// Consecutive entries of a route that come from one log or fragment.
 pub(super) struct Leg<'a> {
     pub(super) part: LogPart<'a>,
     pub(super) indices: RangeInclusive<u64>,
 }
 
-/// The entries after `after` up to `last` are missing. If these are none, nothing proves that the
-/// entries on both sides belong to one log.
+/// The entries after `after` up to `last` are missing. If that range is empty, nothing proves that the entries on both
+/// sides belong to one log.
 pub(super) struct Gap {
     pub(super) after: LogIndex,
     last: LogIndex,

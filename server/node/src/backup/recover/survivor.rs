@@ -14,13 +14,13 @@ use crate::backup::new_cluster::Plan;
 use crate::backup::stopped_node::StoppedNode;
 use crate::data_dir::DataDirError;
 
-/// Levels below the directory of a group in which states are looked for.
+/// Maximum depth below a group's directory at which states are searched for.
 const DEPTH_MAX: usize = 4;
 
-/// A node that survived.
+/// The data directory of a surviving node, from which a recovery reads.
 pub(super) struct Survivor {
     pub(super) node: StoppedNode,
-    /// The error of its `meta.json`. With one, its number and its cluster's name are unknown.
+    /// The error of reading its `meta.json`, in which case the node id and the cluster's name are unknown.
     pub(super) meta_error: Option<BackupError>,
     pub(super) cluster: ClusterId,
     pub(super) log: InspectedLog,
@@ -70,7 +70,7 @@ impl Survivor {
         Ok(Survivor { node, meta_error, cluster, log, log_error })
     }
 
-    /// For example `node 2`.
+    /// The survivor's name in messages, for example `node 2`.
     pub(super) fn name(&self) -> String {
         match self.meta_error {
             None => format!("node {}", self.node.node),
@@ -109,7 +109,7 @@ impl Survivor {
         Ok(found)
     }
 
-    /// Describes a log that has lost an unknown number of entries of a group without a mark.
+    /// Describes the loss if the log lacks an unknown number of a group's entries, but has no repair mark.
     pub(super) fn unmarked_loss(&self, group: GroupId) -> Option<String> {
         let log = &self.log;
         if self.log_error.is_some() || log.repair(group).is_some() {

@@ -61,7 +61,7 @@ fn writers(
     writers
 }
 
-/// Most edges that are added individually if a hub would lead a transaction to itself.
+/// Maximum number of edges that are added individually if a hub would lead a transaction to itself.
 const SINGLE_EDGES_MAX: usize = 16;
 
 /// Additional edges, based on the assumption that writes follow reads, and optionally that keys are

@@ -4,7 +4,7 @@
 //! process, followed by those of a later process whose first transaction knew the end of the chain.
 //! Clocks therefore stay short when processes crash and others take over.
 
-/// The number of predecessors in each chain; missing chains count 0.
+/// A vector clock: the number of predecessors in each chain; missing chains count 0.
 pub(super) type Clock = Vec<u32>;
 
 /// The number of predecessors in a chain.
@@ -57,7 +57,7 @@ impl Chains {
     }
 }
 
-/// Clocks that are stored only as long as they are needed.
+/// Reference-counted vector clocks, which are stored only as long as they are needed.
 pub(super) struct Clocks {
     kept: Vec<Option<Clock>>,
     uses: Vec<u32>,

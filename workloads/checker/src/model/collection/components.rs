@@ -14,13 +14,13 @@ enum Work {
     Leave(u32, u64),
 }
 
-/// Weight of an element that is certainly inside; a loose one weighs 1.
+/// Weight of an element that is certainly inside; a loose one, which has no known removal, weighs 1.
 const SURE: i64 = 1 << 32;
 
 /// Placeholder for a crashed removal that is not chosen yet.
 const CRASHED: u32 = NONE - 1;
 
-/// A solid element.
+/// A solid element: one that is certainly inside the stack for some time.
 struct Solid {
     /// Position in the elements.
     element: u32,
@@ -38,7 +38,7 @@ pub(super) struct Builder<'a> {
     ends: Vec<u64>,
     /// For each end point the number of solid elements that entered before.
     in_before: Vec<u32>,
-    /// By `in_by`.
+    /// The solid elements, sorted by `in_by`.
     solid: Vec<Solid>,
     /// For each element its position in `solid`.
     place: Vec<u32>,

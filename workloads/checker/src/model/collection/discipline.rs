@@ -46,7 +46,7 @@ pub trait Discipline: Debug + Clone + Copy + Send + Sync + 'static {
     /// Records that the collection is empty, where that is possible.
     fn set_empty(_state: &mut Self::State) {}
 
-    /// Most elements that can be inside.
+    /// Upper bound on the number of elements inside.
     fn size(state: &Self::State) -> usize;
 
     /// The elements, in the order of their removal.

@@ -23,15 +23,15 @@ use super::unambiguous::{Unambiguous, Unexplained};
 enum Change {
     /// An element is surely inside from here on.
     Covered,
-    /// It no longer is.
+    /// An element is no longer surely inside from here on.
     Uncovered,
-    /// A loose element is certainly inside.
+    /// A loose element, which has no known removal, is certainly inside.
     LooseIn(u32),
     /// A crashed removal is invoked.
     Hidden,
-    /// An observation begins.
+    /// An observation of emptiness begins.
     Begin(u32),
-    /// It ends.
+    /// An observation of emptiness ends.
     End(u32),
 }
 

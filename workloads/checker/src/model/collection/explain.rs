@@ -2,9 +2,9 @@
 
 use super::discipline::Discipline;
 use super::{Collection, CollectionOp};
-use crate::model::{Entry, Model, Telling};
+use crate::model::{Entry, Model, OperationLabels};
 
-/// Most elements that are described individually.
+/// Maximum number of elements that are described individually.
 const TOLD: usize = 6;
 
 /// An element with its operations, as positions in the subset.
@@ -20,7 +20,7 @@ pub(super) fn explain<D: Discipline>(
     model: &Collection<D>,
     all: &[Entry<CollectionOp>],
     subset: &[Entry<CollectionOp>],
-    telling: &dyn Telling,
+    telling: &dyn OperationLabels,
 ) -> Option<Vec<String>> {
     let teller = Teller { model, all, subset, telling };
     teller.never_inserted().or_else(|| teller.removed_twice()).or_else(|| {
@@ -43,7 +43,7 @@ struct Teller<'a, D: Discipline> {
     model: &'a Collection<D>,
     all: &'a [Entry<CollectionOp>],
     subset: &'a [Entry<CollectionOp>],
-    telling: &'a dyn Telling,
+    telling: &'a dyn OperationLabels,
 }
 
 impl<D: Discipline> Teller<'_, D> {

@@ -156,9 +156,9 @@ impl<const GREATEST: bool> Discipline for ByPriority<GREATEST> {
 /// The candidate moments, in order.
 struct Moments {
     moments: Vec<u64>,
-    /// For each element the position of the first moment at which it may leave,
+    /// For each element, the position of the first moment at which it may leave.
     own: Vec<u32>,
-    /// and of the first at which it is certainly inside.
+    /// For each element, the position of the first moment at which it is certainly inside.
     later: Vec<u32>,
 }
 

@@ -98,8 +98,7 @@ impl Discipline for Queue {
     }
 }
 
-/// For each element, of those that were inserted after it was inside, the one that left first, and
-/// its latest removal time.
+/// For each element: among those inserted after it was inside, the one that left first, with its latest removal time.
 fn overtakers(history: &Unambiguous) -> Vec<(u64, u32)> {
     let elements = &history.elements;
     // Elements are sorted by `in_from`.

@@ -10,10 +10,11 @@ use super::hidden::judge;
 use super::{CollectionOp, explain, operation};
 use crate::model::entry::entries;
 use crate::model::{
-    Decision, Encoded, Entry, Initial, Model, Numbers, ObjectModel, Telling, UnsuitableOperation,
+    Decision, Encoded, Entry, Initial, Model, Numbers, ObjectModel, OperationLabels,
+    UnsuitableOperation,
 };
 
-/// Most elements in the description of a state.
+/// Maximum number of elements in the description of a state.
 const SHOWN: usize = 8;
 
 /// A collection, with the values of one history. It starts empty.
@@ -264,7 +265,7 @@ impl<D: Discipline> Model for Collection<D> {
         &self,
         all: &[Entry<CollectionOp>],
         subset: &[Entry<CollectionOp>],
-        telling: &dyn Telling,
+        telling: &dyn OperationLabels,
     ) -> Option<Vec<String>> {
         explain::explain(self, all, subset, telling)
     }

@@ -195,7 +195,7 @@ pub(super) struct SuffixMin {
 }
 
 impl SuffixMin {
-    /// Holds nothing.
+    /// An empty structure for `length` positions.
     pub(super) fn new(length: usize) -> Self {
         Self { least: vec![(u64::MAX, u32::MAX); length + 1] }
     }

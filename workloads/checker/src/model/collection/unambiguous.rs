@@ -24,7 +24,7 @@ pub(super) const NONE: u32 = u32::MAX;
 /// Removal time of elements that stay.
 pub(super) const FOREVER: u64 = u64::MAX - 1;
 
-/// End of an interval without one.
+/// The end of an interval that never ends.
 pub(super) const ENDLESS: u64 = u64::MAX;
 
 /// An element with the operations on it, as positions in the entries.
@@ -37,7 +37,7 @@ pub(super) struct Element {
     pub(super) in_from: u64,
     pub(super) in_by: u64,
     pub(super) out_from: u64,
-    /// [`ENDLESS`] without a known removal.
+    /// The moment by which it has left; [`ENDLESS`] without a known removal.
     pub(super) out_by: u64,
 }
 

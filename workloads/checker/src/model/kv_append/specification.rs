@@ -1,4 +1,5 @@
-//! The sequential specification of a text, for placed and for loose histories.
+//! The sequential specification of a text. A history is "placed" if every read splits uniquely into appends, and
+//! "loose" otherwise.
 
 use std::sync::Arc;
 
@@ -39,7 +40,7 @@ pub enum KvAppendOp {
 /// State of the object.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum KvAppendState {
-    /// Of a placed history: a node.
+    /// A node in the tree of texts, if the history could be converted to one of a register ("placed").
     Placed(RegisterState),
     /// The text.
     Text(Arc<str>),
@@ -108,7 +109,7 @@ impl ObjectModel for KvAppend {
 
 #[cfg(test)]
 impl KvAppend {
-    /// Encodes without placing.
+    /// Encodes the operations on whole texts, without converting them to those of a register.
     pub(crate) fn encode_loose(
         operations: &[&Operation],
     ) -> Result<Encoded<Self>, UnsuitableOperation> {

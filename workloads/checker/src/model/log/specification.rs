@@ -14,7 +14,7 @@ use crate::model::{
 /// Number of last values in the description of a state.
 const SHOWN: usize = 8;
 
-/// Most offsets that a narrowed append may skip; a counterexample with more is not useful.
+/// Maximum number of offsets that a narrowed append may skip; a counterexample with more is not useful.
 const GAP_MAX: u64 = 1 << 24;
 
 /// Largest conflict that is narrowed.

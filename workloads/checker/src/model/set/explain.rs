@@ -1,9 +1,9 @@
 //! Explains contradictions of sets, for readers who do not know this code.
 
 use super::{Set, SetOp};
-use crate::model::{Entry, Model, Telling};
+use crate::model::{Entry, Model, OperationLabels};
 
-/// Most operations that are described individually.
+/// Maximum number of operations that are described individually.
 const TOLD: usize = 8;
 
 /// The numbered steps of an explanation. None if the shape of `subset` is unknown.
@@ -11,7 +11,7 @@ pub(super) fn explain(
     model: &Set,
     all: &[Entry<SetOp>],
     subset: &[Entry<SetOp>],
-    telling: &dyn Telling,
+    telling: &dyn OperationLabels,
 ) -> Option<Vec<String>> {
     let teller = Teller { model, all, subset, telling };
     let mut steps: Vec<String> = Vec::new();
@@ -37,7 +37,7 @@ struct Teller<'a> {
     model: &'a Set,
     all: &'a [Entry<SetOp>],
     subset: &'a [Entry<SetOp>],
-    telling: &'a dyn Telling,
+    telling: &'a dyn OperationLabels,
 }
 
 impl Teller<'_> {

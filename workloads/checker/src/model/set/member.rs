@@ -21,7 +21,7 @@ use crate::model::Entry;
 use crate::model::judgement::Judgement;
 use crate::model::lookup::Lookup;
 
-/// Moments are twice those of the entries, so that there is an odd moment in each gap.
+/// A moment after all others. Moments are twice those of the entries, so that there is an odd moment in each gap.
 const ENDLESS: u64 = u64::MAX;
 
 /// Operations on one element, as positions in the entries.

@@ -10,10 +10,11 @@ use crate::model::entry::entries;
 use crate::model::judgement::Judgement;
 use crate::model::scatter::scatter;
 use crate::model::{
-    Decision, Encoded, Entry, Initial, Model, Numbers, ObjectModel, Telling, UnsuitableOperation,
+    Decision, Encoded, Entry, Initial, Model, Numbers, ObjectModel, OperationLabels,
+    UnsuitableOperation,
 };
 
-/// Most elements in the description of a state.
+/// Maximum number of elements in the description of a state.
 const SHOWN: usize = 8;
 
 /// A set with the elements of one history. It starts empty.
@@ -299,7 +300,7 @@ impl Model for Set {
         &self,
         all: &[Entry<SetOp>],
         subset: &[Entry<SetOp>],
-        telling: &dyn Telling,
+        telling: &dyn OperationLabels,
     ) -> Option<Vec<String>> {
         explain::explain(self, all, subset, telling)
     }

@@ -21,8 +21,10 @@ use super::nemesis_thread::NemesisThread;
 use super::stalls::Stalls;
 use super::worker::{Report, WorkerGone, Workers};
 use crate::failure::Failure;
-use crate::run::load::following::Following;
-use crate::run::load::proof_of_service::{OVERTIME_MAX, OVERTIME_STEP, ProofOfService, Proved};
+use crate::run::load::following::LeaderFollowing;
+use crate::run::load::proof_of_service::{
+    OVERTIME_MAX, OVERTIME_STEP, ProofOfService, ProofOutcome,
+};
 use crate::run::load::proof_under_load::ProofUnderLoad;
 use crate::run::load::recorder::{HistoryRecorder, Recorder};
 use crate::run::load::scheduler::{Decision, Scheduler};
@@ -82,12 +84,12 @@ pub struct Dispatcher {
     /// During the recovery: the operations that must still succeed, and the time when all had.
     proof: Option<(ProofOfService, Option<Duration>)>,
     /// Moves the workers, if they follow the leader.
-    following: Option<Arc<Following>>,
+    following: Option<Arc<LeaderFollowing>>,
     /// The position in the plan of the fault that ends the load.
     ending: Option<usize>,
     /// The nodes, after whose outages reads come first.
     cluster: Option<Arc<Cluster>>,
-    /// It hears of the delays of a paced plan.
+    /// The sequence of steps, which is notified when a plan with adaptive timing is delayed.
     sequence: Arc<Sequence>,
     /// The proof of service between episodes.
     proof_under_load: Option<Arc<ProofUnderLoad>>,
@@ -99,7 +101,7 @@ pub struct Dispatcher {
 
 /// Time for which operations still start once the fault that ends the load is in force.
 const LOAD_UNDER_ENDING: Duration = Duration::from_millis(200);
-/// Least time for which the load goes on before the level of service is judged again.
+/// Minimum time for which the load goes on before the success rate is checked again.
 const LEVEL_STEP: Duration = Duration::from_millis(500);
 /// Interval of the progress callback.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
@@ -136,7 +138,7 @@ impl Dispatcher {
     }
 
     /// Lets the workers follow the leader.
-    pub fn follow(&mut self, following: Option<Arc<Following>>) {
+    pub fn follow(&mut self, following: Option<Arc<LeaderFollowing>>) {
         self.following = following;
         let nodes = self.options.nodes_of_workers.iter().map(|name| name.clone().try_into());
         for (worker, node) in nodes.enumerate().filter(|_| self.following.is_none()) {
@@ -151,7 +153,7 @@ impl Dispatcher {
         }
     }
 
-    /// Tells this sequence when a paced plan postpones a step.
+    /// Notifies this sequence when a plan with adaptive timing postpones a step.
     pub(crate) fn report_delays_to(&mut self, sequence: Arc<Sequence>) {
         self.sequence = sequence;
     }
@@ -229,9 +231,9 @@ impl Dispatcher {
         &mut self,
         proof: ProofOfService,
         limit: Duration,
-    ) -> Result<Proved, RunnerError> {
+    ) -> Result<ProofOutcome, RunnerError> {
         if proof.is_complete() {
-            return Ok(Proved { gaps: Vec::new(), took: Duration::ZERO });
+            return Ok(ProofOutcome { gaps: Vec::new(), took: Duration::ZERO });
         }
         let start = self.options.began.elapsed();
         self.proof = Some((proof, None));
@@ -250,7 +252,7 @@ impl Dispatcher {
         let (proof, completed) = self.proof.take().unwrap_or_default();
         let took = completed.map_or(limit, |time| time - start);
         let took = if has_waited_for_attempts { Duration::ZERO } else { took };
-        result.map(|()| Proved { gaps: proof.gaps(), took })
+        result.map(|()| ProofOutcome { gaps: proof.gaps(), took })
     }
 
     /// Goes on with the load, at the rate of the run, until service is back at its level from before
@@ -259,7 +261,7 @@ impl Dispatcher {
         &mut self,
         faults: &[FaultRecord],
         limit: Duration,
-    ) -> Result<Proved, RunnerError> {
+    ) -> Result<ProofOutcome, RunnerError> {
         let mut took = Duration::ZERO;
         loop {
             // Failures of the operations that a recovery has added are a reason to look for longer, but
@@ -267,15 +269,15 @@ impl Dispatcher {
             let mut load = self.load_record();
             load.added.clear();
             if shortfall(self.history.events(), faults, load).is_none() {
-                return Ok(Proved { gaps: Vec::new(), took });
+                return Ok(ProofOutcome { gaps: Vec::new(), took });
             }
             if took >= limit {
                 return Ok(match shortfall(self.history.events(), faults, self.load_record()) {
                     Some(Shortfall { error, sentence, .. }) => {
                         let gap = Failure::unrecovered(None, "level", error.as_deref(), sentence);
-                        Proved { gaps: vec![gap], took }
+                        ProofOutcome { gaps: vec![gap], took }
                     }
-                    None => Proved { gaps: Vec::new(), took: Duration::ZERO },
+                    None => ProofOutcome { gaps: Vec::new(), took: Duration::ZERO },
                 });
             }
             let start = self.options.began.elapsed();

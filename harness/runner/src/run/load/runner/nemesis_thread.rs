@@ -66,7 +66,7 @@ impl NemesisThread {
         self.outstanding
     }
 
-    /// Adapter files of the active faults.
+    /// Descriptions of the active faults.
     pub fn in_force(&self) -> Vec<String> {
         self.in_force.lock().clone()
     }

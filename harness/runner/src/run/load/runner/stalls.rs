@@ -6,14 +6,14 @@ use std::time::Duration;
 /// Shorter delays are the usual time slices of the kernel. The metrics subtract those that delay the
 /// start of an operation.
 const STALL_MIN: Duration = Duration::from_millis(20);
-/// Most stalls that are kept: at least half an hour of them.
+/// Maximum number of stalls that are kept: enough for at least half an hour.
 const STALLS_MAX: usize = 100_000;
 
 #[derive(Default)]
 pub(super) struct Stalls {
     /// The time by which the dispatcher should have its next turn.
     expected: Option<Duration>,
-    /// In nanoseconds.
+    /// The periods of the stalls, in nanoseconds.
     pub(super) spans: Vec<Range<u64>>,
 }
 

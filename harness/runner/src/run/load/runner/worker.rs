@@ -17,7 +17,7 @@ use workloads::history::EventKind;
 
 use super::Limits;
 
-/// Creates the client of a worker, or of one of its spare slots.
+/// Creates the client of a worker, or one of the worker's extra clients.
 pub type ClientFactory = Arc<dyn Fn(usize) -> Box<dyn Client> + Send + Sync>;
 
 /// Longest wait for a client before the run begins.
@@ -31,7 +31,7 @@ enum Order {
     Invoke(Invocation),
 }
 
-/// The end of an order.
+/// A worker's report that it has completed a request.
 pub enum Report {
     /// After a failure, the next operation of the slot fails with its error.
     Opened { is_open: bool },
@@ -41,7 +41,7 @@ pub enum Report {
 
 /// All workers of a run. Dropping this value stops them.
 pub struct Workers {
-    /// Each slot has at most one order or report in these queues.
+    /// The request queue of each worker. Each slot has at most one request or report in the queues.
     doors: Vec<mpsc::UnboundedSender<(usize, Order)>>,
     reports: mpsc::UnboundedReceiver<(usize, Report)>,
     /// Each worker drops its sender after the first attempt to open its clients.
@@ -55,7 +55,7 @@ impl Workers {
         Workers::with_slots(clients, factory, limits, &vec![1; clients.len()])
     }
 
-    /// The same, and opens so many slots of each worker.
+    /// Like `start`, but opens the given number of slots for each worker.
     pub(crate) fn with_slots(
         clients: &PausableClients,
         factory: &ClientFactory,
@@ -93,12 +93,12 @@ impl Workers {
         self.opening.recv().await;
     }
 
-    /// The time that the slowest of these clients needed.
+    /// The time that the slowest client needed to open.
     pub(crate) fn usual_start(&self) -> Duration {
         *self.usual_start.lock()
     }
 
-    /// Gives an operation to an idle worker, or to one of its spare slots.
+    /// Gives an operation to an idle worker, or to one of its extra clients.
     pub fn invoke(&self, worker: usize, invocation: Invocation) -> Result<(), WorkerGone> {
         self.order(worker, Order::Invoke(invocation))
     }

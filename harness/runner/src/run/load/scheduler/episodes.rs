@@ -7,7 +7,7 @@ use rand::RngExt;
 
 use super::{Scheduler, Source};
 
-/// The pause between two attempts of a workload. It grows to one of so many parts of the time so far,
+/// Minimum backoff between two attempts of a workload. The backoff grows to the time so far divided by `BACKOFF_PARTS`,
 /// and shrinks again before the limit.
 const RETRY_MIN: Duration = Duration::from_millis(25);
 const BACKOFF_PARTS: u32 = 25;
@@ -84,7 +84,7 @@ impl Scheduler {
         Some(next_episode? + delay)
     }
 
-    /// The load goes on while an episode waits.
+    /// The end of the load, which goes on while an episode waits.
     pub(super) fn time_limit(&self) -> Duration {
         self.held_from().map_or(self.options.time_limit, |_| Duration::MAX)
     }

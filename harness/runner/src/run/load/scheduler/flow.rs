@@ -1,4 +1,4 @@
-//! The reads or the writes of one worker with spares, within their [`Allowance`].
+//! Flow control for the reads or the writes of one worker with extra clients, within their [`InFlightLimit`].
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -7,9 +7,9 @@ use workloads::generator::Invocation;
 
 use super::BACKLOG_MAX;
 use super::slots::Sent;
-use crate::run::load::spares::Allowance;
+use crate::run::load::spares::InFlightLimit;
 
-/// Least time between two probes of a node that is overloaded.
+/// Minimum time between two probes of a node that is overloaded.
 const OVERLOADED_GAP: Duration = Duration::from_secs(1);
 
 /// An operation that was generated and not sent yet.
@@ -23,19 +23,19 @@ pub(super) struct Waiting {
 }
 
 pub(super) struct Flow {
-    allowance: Allowance,
+    allowance: InFlightLimit,
     /// Probes are due at this time, plus multiples of their gap. It differs between the workers, so that
     /// together they probe evenly.
     phase: Duration,
     open: usize,
-    /// So many operations may be unanswered: a burst, or fewer while the node is overloaded.
+    /// The number of operations that may be unanswered: a full burst, or fewer while the node is overloaded.
     window: usize,
     /// The time of the fastest answer so far.
     fastest: Duration,
     /// The numbers of the latest operations after the last answer; at most a burst.
     unanswered: VecDeque<u64>,
     last_sent: Duration,
-    /// The operations of at most [`BACKLOG_MAX`].
+    /// The operations that wait to be sent, from at most the last [`BACKLOG_MAX`].
     waiting: VecDeque<Waiting>,
     /// The time since which operations have had to wait.
     held_since: Option<Duration>,
@@ -43,7 +43,7 @@ pub(super) struct Flow {
 
 impl Flow {
     /// `share` is the position of the worker among all workers, from 0 to 1.
-    pub(super) fn new(allowance: Allowance, share: f64) -> Flow {
+    pub(super) fn new(allowance: InFlightLimit, share: f64) -> Flow {
         Flow {
             allowance,
             phase: allowance.probe_gap.mul_f64(share),
@@ -69,7 +69,7 @@ impl Flow {
         self.unanswered.len() >= self.window
     }
 
-    /// The time from which it may send an operation; none until one completes.
+    /// The time from which this flow may send an operation. `None` until an operation completes.
     pub(super) fn free_from(&self) -> Option<Duration> {
         let least =
             if self.window < self.allowance.burst { OVERLOADED_GAP } else { Duration::ZERO };
@@ -82,7 +82,7 @@ impl Flow {
             .then(|| if self.is_probing() { next_probe() } else { Duration::ZERO })
     }
 
-    /// The due time of the operation that is next.
+    /// The scheduled time of the next operation.
     pub(super) fn next_due(&self) -> Option<Duration> {
         self.waiting.front().map(|next| next.due)
     }
@@ -141,7 +141,7 @@ impl Flow {
         }
     }
 
-    /// Notes an answer of its node. Older operations that are still open say nothing about that node now.
+    /// Records a response from the flow's node. Older operations that are still open say nothing about that node now.
     pub(super) fn answered(&mut self, number: u64) {
         self.unanswered.retain(|unanswered| *unanswered > number);
     }
@@ -166,7 +166,7 @@ mod tests {
     fn late_answers_without_a_fault_narrow_the_window_until_answers_are_quick_again() {
         let ms = Duration::from_millis;
         let allowance =
-            Allowance { burst: 8, open_max: 16, probe_gap: ms(250), counts_timeouts: true };
+            InFlightLimit { burst: 8, open_max: 16, probe_gap: ms(250), counts_timeouts: true };
         let mut flow = Flow::new(allowance, 0.0);
         let mut window_after = |time, is_quiet| {
             flow.served(ms(time), ms(2_000), is_quiet);

@@ -21,11 +21,11 @@ use platform::NodeId;
 
 use super::slots::Sent;
 
-/// Shortest fault. Kinds that act again and again need that long to prove their effect.
+/// Minimum length of a fault. Kinds that act repeatedly need that long to prove their effect.
 const LENGTH_MIN: Duration = Duration::from_secs(1);
-/// The usual limit of a wait. The first waits get a third of the run, until one has been in vain.
+/// The usual timeout of a wait for the system. The first waits get a third of the run, until one has timed out.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// A kind whose failover is known gets so many times its longest failover, if that is more.
+/// A kind of fault whose failover is known gets this many times its longest failover as a timeout, if that is more.
 const FAILOVERS_AWAITED: u32 = 2;
 
 /// A fault that was given to the nemesis.
@@ -43,14 +43,14 @@ struct Installed {
     hits_leader: bool,
     /// Whether other nodes can take over.
     awaits_service: bool,
-    /// The time at which one of them served a write.
+    /// The time at which one of the other nodes served a write.
     served: Option<Duration>,
 }
 
 /// Reads or writes, on one node or on any node.
 type Service = (bool, Option<NodeId>);
 
-/// The time after the latest heal.
+/// The pause after the latest heal.
 #[derive(Default)]
 struct Rest {
     /// The time at which the heal was due, and its time in the plan.
@@ -71,7 +71,7 @@ pub(crate) struct Pace {
     plan: Vec<PlannedFault>,
     time_limit: Duration,
     nodes: Vec<NodeId>,
-    /// The last step that must get a turn, because it is the first of its kind.
+    /// The last step that must run, because it is the first of its kind.
     last_essential: usize,
     /// The time by which the rest of the plan is postponed.
     delay: Duration,
@@ -82,9 +82,9 @@ pub(crate) struct Pace {
     /// Before the first fault: whether each node has served reads and writes, and the nodes with a position.
     baseline: BTreeMap<(bool, NodeId), bool>,
     reporting: BTreeSet<NodeId>,
-    /// By kind of fault.
+    /// The measured failover times, by kind of fault.
     failovers: BTreeMap<&'static str, Vec<Duration>>,
-    /// The kinds after which the other nodes were awaited in vain.
+    /// The kinds of fault after which the wait for the other nodes timed out.
     missed_failovers: BTreeSet<&'static str>,
     /// Whether the other nodes have served throughout a long fault of the leader.
     has_outlived_fault: bool,

@@ -8,13 +8,13 @@
 
 use std::time::Duration;
 
-/// A spare that opens on demand does so for an operation that has waited for so long.
+/// An extra client that opens on demand does so once an operation has waited this long.
 pub(super) const DEMAND: Duration = Duration::from_millis(20);
 
 /// An operation in a slot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Sent {
-    /// Its position among all operations of the run.
+    /// The operation's position among all operations of the run.
     pub(super) number: u64,
     pub(super) time: Duration,
     pub(super) is_write: bool,
@@ -23,9 +23,9 @@ pub(super) struct Sent {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
     Closed,
-    /// Since this time.
+    /// The slot's client has been opening since this time.
     Opening(Duration),
-    /// Its client failed to open at this time.
+    /// The slot's client failed to open at this time.
     Refused(Duration),
     Idle,
     Busy(Sent),
@@ -35,7 +35,7 @@ struct Slot {
     state: State,
     /// None until its first operation, and after an `info`.
     process: Option<u64>,
-    /// Whether it talks to a node that its worker has left.
+    /// Whether the slot's client talks to a node that its worker has left.
     is_stale: bool,
 }
 
@@ -47,12 +47,12 @@ pub(super) struct Slots {
     workers: u64,
     /// Whether the latest attempt to open failed. The next attempt then waits for an operation.
     was_refused: bool,
-    /// Whether it keeps no spare ready.
+    /// Whether extra clients are opened only when needed, instead of keeping one ready.
     pub(super) opens_on_demand: bool,
 }
 
 impl Slots {
-    /// The first slot is open, and so is one spare unless spares open on demand.
+    /// The first slot starts open, and so does one extra client, unless those open on demand.
     pub(super) fn new(
         worker: usize,
         workers: usize,
@@ -85,7 +85,7 @@ impl Slots {
             .or_else(|| find(&|state| matches!(state, State::Refused(time) if time >= due)))
     }
 
-    /// Returns the process of the operation.
+    /// Begins an operation in a slot, and returns the process of the operation.
     pub(super) fn begin(&mut self, position: usize, sent: Sent) -> u64 {
         let slot = &mut self.slots[position];
         slot.state = State::Busy(sent);

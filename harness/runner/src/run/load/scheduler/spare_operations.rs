@@ -1,5 +1,5 @@
-//! The main phase of a worker with spares. It generates each operation when it is due, and sends it
-//! beside the open operations as far as its flows allow.
+//! The main phase of a worker with extra clients. The worker generates each operation at its scheduled time, and sends
+//! it alongside the open operations as far as its flow control allows.
 
 use std::time::Duration;
 
@@ -10,8 +10,8 @@ use super::flow::{Flow, Waiting};
 use super::slots::Sent;
 use super::{BACKLOG_MAX, Decision, Scheduler, nanoseconds};
 
-/// A node with so many unanswered operations of one worker may be about to lose writes. One of so many
-/// writes to it gets a key of its own, on which a loss stays visible.
+/// A node with this many unanswered operations of one worker may be about to lose writes. One in `LONE_KEY_EVERY`
+/// writes to it then gets a key of its own, on which a loss stays visible.
 const HUNG_MIN: usize = 2;
 const LONE_KEY_EVERY: u64 = 3;
 

@@ -3,7 +3,7 @@
 use workloads::history::{Process, Value};
 
 use super::*;
-use crate::run::load::spares::Allowance;
+use crate::run::load::spares::InFlightLimit;
 
 const WORKERS: usize = 3;
 
@@ -33,8 +33,10 @@ struct Made {
 /// `start` to open.
 fn run(timeout: u64, start: u64, is_lost: impl Fn(&str, u64) -> bool) -> (Vec<Made>, LoadRecord) {
     let ms = Duration::from_millis;
-    let reads = Allowance { burst: 100, open_max: 110, probe_gap: ms(250), counts_timeouts: false };
-    let writes = Allowance { burst: 2, open_max: 20, probe_gap: ms(300), counts_timeouts: true };
+    let reads =
+        InFlightLimit { burst: 100, open_max: 110, probe_gap: ms(250), counts_timeouts: false };
+    let writes =
+        InFlightLimit { burst: 2, open_max: 20, probe_gap: ms(300), counts_timeouts: true };
     let source = Source::new(Box::new(Alternating::default()), 0..WORKERS, Default::default());
     let source = source.with(Effects::default(), Some(Spares::new(reads, writes, ms(timeout))));
     let options = SchedulerOptions {

@@ -10,12 +10,12 @@ use super::flow::Flow;
 use super::slots::Slots;
 
 pub(super) struct Worker {
-    /// The position of its workload.
+    /// The position of the worker's workload.
     pub(super) source: usize,
-    /// None if the caller has not named it.
+    /// The worker's node. `None` if the caller has not named it.
     pub(super) node: Option<NodeId>,
     pub(super) slots: Slots,
-    /// Its reads and then its writes, if it has spares; empty otherwise.
+    /// The flow control for reads and then for writes, if the worker has extra clients; empty otherwise.
     pub(super) flows: Vec<Flow>,
     /// Next scheduled start.
     pub(super) start: Duration,

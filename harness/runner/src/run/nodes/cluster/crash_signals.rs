@@ -10,11 +10,11 @@ use super::Cluster;
 use crate::failure::Failure;
 use crate::run::logs::crashes;
 
-/// Most crashes that are listed for one node.
+/// Maximum number of crashes that are listed for one node.
 const CRASHES_MAX: usize = 16;
 
 impl Cluster {
-    /// Judges the end of a node's process, and its children. Must be called before the next start.
+    /// Checks the exit of a node's process, and of its children, for crashes. Must be called before the next start.
     pub(super) fn note_end(&self, node: NodeId, state: ProcessState) {
         self.note_crashed_children(node);
         let ProcessState::Gone { status: Some(status) } = state else { return };
@@ -41,8 +41,8 @@ impl Cluster {
             && !(status == ABORTED && is_announced())
     }
 
-    /// Judges the children that have ended since the last call. Must be called before the errors that
-    /// are expected of the node change.
+    /// Checks the children that have exited since the last call for crashes. Must be called before the errors that are
+    /// expected of the node change.
     pub(super) fn note_crashed_children(&self, node: NodeId) {
         let is_announced = || {
             self.flush_log(node);

@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 use super::Cluster;
 use crate::run::records::cut_off::NodeNotes;
 
-/// The time between two looks at the nodes and the disk.
+/// The interval at which the nodes and the disk are polled.
 const INTERVAL: Duration = Duration::from_millis(100);
 /// A disk with fewer free bytes counts as full.
 const FREE_MIN: u64 = 256 << 10;

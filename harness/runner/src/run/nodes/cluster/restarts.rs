@@ -12,18 +12,18 @@ use crate::run::logs::crashes::final_lines;
 
 /// The time for which a node must run. Docker too counts a start as successful from then on.
 const STAY_UP: Duration = Duration::from_secs(10);
-/// Least time between two starts by a policy, so that a node that keeps ending leaves the processor to others.
+/// Minimum time between two starts by a policy, so that a node that keeps exiting leaves the processor to others.
 const START_INTERVAL_MIN: Duration = Duration::from_millis(500);
-/// The exits that show a slow crash loop. Fewer may be the late effects of a fault.
+/// The number of exits that show a slow crash loop. Fewer may be the late effects of a fault.
 const LOOP_EXITS: u64 = 3;
-/// Most time that counts of a life in which a fault began. The fault may have ended a node that had
-/// worked for hours, and the run must not wait that long again.
+/// Maximum uptime that counts for a process during which a fault began. The fault may have ended a node that had worked
+/// for hours, and the run must not wait that long again.
 const FAULTED_LIFE_MAX: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(100);
 
 /// The latest start of a node whose service must stay up.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Life {
+pub(super) struct ProcessUptime {
     started: Instant,
     cause: Cause,
     /// The starts by its policy since the harness last started it.
@@ -43,8 +43,9 @@ enum Cause {
     Exit { status: i32 },
 }
 
-impl Life {
-    /// A worker that exits with 0 again and again does so on purpose.
+impl ProcessUptime {
+    /// Whether the process has stayed up for `time`. A first start always counts, and so does a restart after exit
+    /// status 0, because a worker that exits with 0 again and again does so on purpose.
     fn has_lasted(&self, time: Duration) -> bool {
         matches!(self.cause, Cause::FirstStart | Cause::Exit { status: 0 })
             || self.started.elapsed() >= time
@@ -78,7 +79,7 @@ impl Cluster {
         if self.service_of(node).must_stay_up {
             let mut lives = self.lives.lock();
             let last = lives.get(&node);
-            let life = Life {
+            let life = ProcessUptime {
                 started: Instant::now(),
                 cause: if last.is_some() { Cause::Heal } else { Cause::FirstStart },
                 restarts: 0,
@@ -94,7 +95,7 @@ impl Cluster {
         self.lives.lock().values_mut().for_each(|life| life.has_met_fault = true);
     }
 
-    fn life(&self, node: NodeId) -> Option<Life> {
+    fn life(&self, node: NodeId) -> Option<ProcessUptime> {
         self.lives.lock().get(&node).copied()
     }
 
@@ -133,7 +134,7 @@ impl Cluster {
             if status != 0 {
                 *self.covered_exits.lock().entry(node).or_default() += 1;
             }
-            let life = Life {
+            let life = ProcessUptime {
                 started,
                 cause: Cause::Exit { status },
                 restarts: last.restarts + 1,
@@ -146,7 +147,7 @@ impl Cluster {
         Ok(true)
     }
 
-    /// The same for callers that try again.
+    /// Like `follow_restart_policy`, but only logs an error, for callers that try again.
     pub(super) fn try_restart_policy(&self, node: NodeId) -> bool {
         self.follow_restart_policy(node).unwrap_or_else(|error| {
             tracing::warn!("start {node}: {error}");
@@ -196,7 +197,7 @@ impl Cluster {
     ) -> Result<Option<Instant>, Box<Failure>> {
         let exits = || self.covered_exits.lock().get(&node).copied().unwrap_or(0);
         // The first life that has stayed up, and the number of exits before it.
-        let mut stable: Option<(Life, u64)> = None;
+        let mut stable: Option<(ProcessUptime, u64)> = None;
         while self.service_of(node).must_stay_up && !self.has_finished(node) {
             self.restart_if_given_up(node);
             let (state, life) = {

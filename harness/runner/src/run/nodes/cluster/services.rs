@@ -13,13 +13,13 @@ use super::{Cluster, ClusterError};
 use crate::run::logs::crashes::final_lines;
 use crate::run::process::overtime;
 
-/// Pause between two health checks of a starting node, and between two looks for nodes that have ended.
+/// Pause between two health checks of a starting node, and between two polls for nodes that have exited.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Lines of its log that explain the end of a node.
 const TAIL_LINES: usize = 10;
 /// The time for which an awaited node may keep ending at the start.
 const CRASH_LOOP_MAX: Duration = Duration::from_secs(15);
-/// Pause between two sentences about a slow start, and the file in a run that has the latest sentence.
+/// The interval between two messages about a slow start. Below: the file in a run with the latest message.
 pub const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 pub const WAITING: &str = "waiting.txt";
 const SETUP_HINT: &str = "if no program is meant to report it, set `tests.reports-setup = false`";

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use systems::System;
 use workloads::checker::{Check, Verdict};
 
-pub(super) use self::own_load::{Rehearsal, rehearse};
+pub(super) use self::own_load::{HealthyExecutions, rehearse};
 pub(super) use self::workload::has_violation;
 use crate::run::load::runner::Dispatcher;
 use crate::run::nodes::cluster::Cluster;
@@ -118,7 +118,7 @@ pub(super) struct Subject<'a> {
 }
 
 /// Breaks the cluster, and returns the check `control`. `rehearsal` is that of a system with its own load.
-pub(super) async fn run(mut subject: Subject<'_>, rehearsal: Option<Rehearsal>) -> Check {
+pub(super) async fn run(mut subject: Subject<'_>, rehearsal: Option<HealthyExecutions>) -> Check {
     let has_failed = subject.system.flush_assertions().is_err()
         || Assertions::read(subject.folder).iter().any(|it| it.is_violated())
         || rehearsal.as_ref().is_some_and(|it| it.has_failed);

@@ -20,9 +20,9 @@ use tokio::time::sleep;
 
 use super::{Observed, Subject, text};
 
-/// An assertion must stay away so many times, because a driver may reach it only by chance.
+/// The number of executions in which an assertion must be absent, because a driver may reach it only by chance.
 const REPETITIONS: usize = 20;
-/// Slow commands get fewer repetitions: those that fit into this time, but at least this number.
+/// Slow commands get fewer repetitions: those that fit into this time, but at least `REPETITIONS_MIN`.
 const REPEATING: Duration = Duration::from_secs(20);
 const REPETITIONS_MIN: usize = 3;
 /// Time for the last segments of earlier connections.
@@ -49,7 +49,7 @@ struct Execution {
 }
 
 /// The executions of the commands while the servers are up.
-pub(in crate::run::phases) struct Rehearsal {
+pub(in crate::run::phases) struct HealthyExecutions {
     executions: Vec<(PlacedCommand, Execution)>,
     /// Whether a command failed.
     pub(super) has_failed: bool,
@@ -118,7 +118,7 @@ impl Execution {
 /// Runs each command of the sequence that the seed chooses. This takes the place of the run's load.
 pub(in crate::run::phases) async fn rehearse(
     mut subject: Subject<'_>,
-) -> Result<Rehearsal, String> {
+) -> Result<HealthyExecutions, String> {
     let options = subject.options;
     let sequences = options.adapter_file().command_sequences(options.first().workload.name);
     let position = options.seed.wrapping_sub(1) as usize % sequences.len().max(1);
@@ -154,7 +154,7 @@ pub(in crate::run::phases) async fn rehearse(
         }
     }
     let has_failed = executions.iter().any(|(_, it)| it.has_failed);
-    Ok(Rehearsal { executions, has_failed })
+    Ok(HealthyExecutions { executions, has_failed })
 }
 
 fn never_arrived(who: &str, traffic: Traffic) -> Observed {
@@ -163,10 +163,10 @@ fn never_arrived(who: &str, traffic: Traffic) -> Observed {
     Observed::unnoticed(reason, ADDRESS_HINT)
 }
 
-/// The error is the reason why nothing could be broken.
+/// Breaks the cluster, and observes whether the test notices. The error is the reason why nothing could be broken.
 pub(super) async fn observe(
     subject: &mut Subject<'_>,
-    Rehearsal { executions, .. }: Rehearsal,
+    HealthyExecutions { executions, .. }: HealthyExecutions,
 ) -> Result<Observed, String> {
     let cluster = subject.cluster;
     let drivers = Vec::from_iter(executions.iter().filter(|it| is_driver(name(&it.0))));
@@ -230,7 +230,7 @@ async fn has_other_traffic(subject: &Subject<'_>, node: NodeId) -> bool {
     traffic(subject, node).await.since(before).sent > 0
 }
 
-/// The way in which a command shows that the servers are down. `reached` are its assertions with them.
+/// Describes how a command shows that the servers are down. `reached` are its assertions while they were up.
 async fn notice(
     subject: &mut Subject<'_>,
     command: &PlacedCommand,
@@ -251,8 +251,8 @@ async fn notice(
     }
 }
 
-/// Watches services that have no drivers, and so make their own load. A container whose connections are
-/// all refused sends no load, and the containers that are spared by faults must send some.
+/// Watches services that have no drivers, and so make their own load. A container whose connections are all refused
+/// sends no load, and the containers that are exempt from faults must send some.
 async fn observe_services(subject: &Subject<'_>) -> Observed {
     sleep(PAUSE).await;
     let cluster = subject.cluster;

@@ -16,10 +16,10 @@ use systems::adapted::assertions;
 
 use super::Subject;
 
-/// Limits of the search below one path: levels of folders, and entries.
+/// Limits of the search below one path: the depth in folders, and (below) the number of entries.
 const DEPTH_MAX: usize = 4;
 const ENTRIES_MAX: usize = 2_000;
-/// Most files that are noted for a node. Each takes a file descriptor.
+/// Maximum number of files that are tracked for a node. Each takes a file descriptor.
 const FILES_MAX: usize = 16;
 const SHARED_MEMORY: &str = "/dev/shm";
 

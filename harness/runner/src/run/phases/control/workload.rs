@@ -34,7 +34,7 @@ use crate::run::spec::Breakage;
 
 /// Time in which the new cluster may show that it has the data after all.
 const CATCH_UP: Duration = Duration::from_secs(1);
-/// Most files that a reason names.
+/// Maximum number of files that a reason names.
 const FILES_SHOWN: usize = 3;
 /// The interfaces whose objects live only as long as a lease, or need no state at all.
 const TRANSIENT: [Interface; 3] = [Interface::Lock, Interface::Lease, Interface::UniqueIds];
@@ -80,7 +80,7 @@ pub(in crate::run::phases) fn has_violation(
     checks(options, dispatcher, 0..0, None).iter().any(|check| check.verdict == Verdict::Invalid)
 }
 
-/// The error is the reason why nothing could be broken.
+/// Breaks the cluster, and observes whether the test notices. The error is the reason why nothing could be broken.
 pub(super) async fn observe(subject: &mut Subject<'_>) -> Result<Observed, String> {
     let Subject { options, cluster, .. } = *subject;
     let workload = options.first().workload;

@@ -14,7 +14,7 @@ use tonic::codegen::http;
 use super::super::deadline::{Arrival, deadline_of};
 use super::{LargeRequests, Reservation};
 
-/// A gRPC message follows a flag of one byte and its size in four.
+/// Size of a gRPC message's prefix: a one-byte flag and a four-byte length.
 const PREFIX_BYTES: usize = 5;
 
 /// A body that ends with an error after its prefix if there is no room for its message.

@@ -41,7 +41,7 @@ use crate::config::Limits;
 /// Size up to which a request is small.
 const SMALL_BYTES_MAX: usize = 4 << 10;
 
-/// The large requests of a node. Cheap to clone.
+/// Admission control for the large requests of a node. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(crate) struct LargeRequests {
     schedule: Arc<Mutex<Schedule>>,
@@ -56,7 +56,7 @@ pub(in crate::api) struct Reservation {
     bytes: usize,
 }
 
-/// A request's place in the queue, and then in the window, until this is dropped.
+/// A large request's place in the queue, and then in the window of running requests, until this is dropped.
 #[derive(Debug)]
 pub(super) struct Ticket {
     requests: LargeRequests,
@@ -68,7 +68,7 @@ pub(super) struct Ticket {
     aside: Option<Reservation>,
 }
 
-/// The refusal of a large request, and the time at which its client is told.
+/// The refusal of a large request, and the time at which it is sent to the client.
 #[derive(Debug)]
 pub(in crate::api) struct Overload {
     pub(super) answer_at: Instant,
@@ -137,8 +137,8 @@ impl LargeRequests {
 }
 
 impl Ticket {
-    /// Is it the request's turn? While it waits, `waker` is woken when that changes. The caller
-    /// must also ask when the request has waited too long.
+    /// Polls whether the request may start. While it waits, `waker` is woken when that changes. The caller must also
+    /// poll when the request has waited too long.
     pub(super) fn poll(&self, now: Instant, waker: Option<&Waker>) -> Poll<Result<(), Overload>> {
         let turn = self.requests.lock().turn(now, self.id, waker);
         match turn {
@@ -152,8 +152,8 @@ impl Ticket {
         }
     }
 
-    /// Leaves the window to others, because the request waits for a leader or for keys that move.
-    /// Its memory is still counted.
+    /// Frees the request's place in the window while it waits for a leader or for migrating keys. Its memory is still
+    /// counted.
     pub(super) fn step_aside(&mut self) {
         if self.aside.is_none() {
             self.requests.lock().step_aside(Instant::now(), self.id);
@@ -185,13 +185,13 @@ impl Drop for Reservation {
 }
 
 impl Overload {
-    /// Returns the refusal when it is due.
+    /// Waits until the refusal is due, and returns it.
     pub(super) async fn into_refusal(self) -> Refusal {
         tokio::time::sleep_until(self.answer_at.into()).await;
         self.refusal
     }
 
-    /// The same as a gRPC status.
+    /// Like `into_refusal`, but returns a gRPC status.
     pub(in crate::api) async fn into_status(self) -> Status {
         self.into_refusal().await.into_status(None)
     }

@@ -9,18 +9,18 @@ use std::collections::BTreeMap;
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
-/// Bytes of the requests that are being received, or wait.
+/// Maximum total size of the large requests that are being received or are queued.
 pub(super) const WAITING_BYTES_MAX: usize = 64 << 20;
-/// The smallest window. A disk with slow syncs needs large batches.
+/// The smallest window, in bytes of running requests. A disk with slow syncs needs large batches.
 pub(super) const WINDOW_BYTES_MIN: usize = 4 << 20;
-/// The largest window.
+/// The largest window, in bytes of running requests.
 pub(super) const WINDOW_BYTES_MAX: usize = 32 << 20;
 /// The target for a request's time in the window is this fraction (1/n) of the request timeout.
 const TARGET_SHARE: u32 = 8;
-/// The pace of refusals: bytes of refused requests that are answered in a second.
+/// Rate limit for refusals, in bytes of refused requests per second.
 const REFUSED_BYTES_PER_SECOND: f64 = (64 << 20) as f64;
 
-/// The queue and the window.
+/// The queue of large requests, and the window of those that are running.
 #[derive(Debug)]
 pub(super) struct Schedule {
     request_timeout: Duration,
@@ -29,12 +29,12 @@ pub(super) struct Schedule {
     service_time: Duration,
     running: BTreeMap<u64, Running>,
     running_bytes: usize,
-    /// By id, which is the order of arrival.
+    /// The queued requests by id, which is the order of arrival.
     waiting: BTreeMap<u64, Waiting>,
-    /// Includes reservations.
+    /// Total size of the queued requests and of the reservations.
     waiting_bytes: usize,
     last_id: u64,
-    /// The time at which all refusals so far are answered, at their pace.
+    /// The time by which all refusals so far will have been sent, given their rate limit.
     refusals_end: Option<Instant>,
 }
 
@@ -63,13 +63,13 @@ pub(super) enum Turn {
 /// The reason why a request is refused at its arrival.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Full {
-    /// Too many bytes wait.
+    /// The queue's limit in bytes is reached.
     Bytes,
     /// It would have to wait too long.
     Time { allowed: Duration, expected: Duration },
 }
 
-/// A request waits for at most half of its time.
+/// The time at which a queued request is refused: halfway to its deadline.
 pub(super) fn give_up_time(queued: Instant, deadline: Instant) -> Instant {
     queued + deadline.saturating_duration_since(queued) / 2
 }
@@ -166,7 +166,7 @@ impl Schedule {
         self.advance(now);
     }
 
-    /// Turns a running request into a reservation. Its time says nothing about the load.
+    /// Turns a running request into a reservation. Its duration is not sampled, because it says nothing about the load.
     pub(super) fn step_aside(&mut self, now: Instant, id: u64) {
         if let Some(Running { bytes, .. }) = self.running.remove(&id) {
             self.running_bytes -= bytes;

@@ -82,7 +82,7 @@ pub(super) struct ReplyContext<'a> {
     pub(super) config: &'a ApiConfig,
     /// The group that answered.
     pub(super) group: GroupId,
-    /// The term of this node. The reply to a write has its own.
+    /// The term of this node. The reply to a write has its own term instead.
     pub(super) term: Term,
 }
 
@@ -133,8 +133,8 @@ pub(super) fn access(request: &Request) -> Access {
     on_any!(request, operation => of(operation))
 }
 
-/// The error of a request whose answer of this size was dropped. It is definite if the request has
-/// changed nothing, as a transaction that only reads. A session would remember even that one.
+/// The error of a request whose answer of this size was dropped. It is definite if the request changed nothing, such as
+/// a read-only transaction outside of a session; a session would record even that.
 pub(super) fn unread(request: &Request, bytes: usize) -> Refusal {
     use proto::kv::txn_operation::Operation::Get;
     let only_reads = matches!(request, Request::Txn(txn)
@@ -207,7 +207,7 @@ pub(super) fn for_forwarding(mut request: Request) -> Request {
     request
 }
 
-/// The node's answer has another type than the request. This is a defect.
+/// The error for an answer whose type does not match the request. This is a bug.
 fn mismatched() -> Refusal {
     let message = "the node's answer does not fit the request";
     Refusal { indefinite: true, ..Refusal::definite(ErrorKind::Unspecified, message) }

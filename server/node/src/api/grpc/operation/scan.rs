@@ -72,7 +72,7 @@ impl Operation for ScanRequest {
     }
 }
 
-/// The number of keys in a page, at most.
+/// The maximum number of keys in a page.
 pub(in super::super) fn page_keys(request: &ScanRequest, limits: &Limits) -> usize {
     match request.limit {
         0 => limits.scan_keys_max,

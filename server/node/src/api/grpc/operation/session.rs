@@ -17,7 +17,7 @@ pub(super) fn is_part(request: &OpenSessionRequest) -> bool {
     }
 }
 
-/// An unused session has no visible effect, but it uses up room for others; so this is a write.
+/// Opening a session counts as a write: an unused session has no visible effect, but takes up a slot.
 impl Operation for OpenSessionRequest {
     fn check(&self, _limits: &Limits) -> Result<(), Refusal> {
         if self.step() != SessionStep::Open && self.session == 0 {

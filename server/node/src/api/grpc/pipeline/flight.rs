@@ -9,7 +9,7 @@ use server_core::types::{GroupId, NodeId};
 use super::super::large_requests::Ticket;
 use super::super::router::RetryBudget;
 
-/// A pending request.
+/// A request in flight on a pipeline.
 #[derive(Debug)]
 pub(super) struct Flight {
     /// The client's id for the request. Clients may use an id twice.
@@ -29,8 +29,7 @@ pub(super) struct Flight {
 pub(super) enum FlightState {
     /// Waiting for the next attempt.
     Parked,
-    /// Its reply was dropped for lack of room. The read is repeated when there is room for this
-    /// many bytes.
+    /// The reply was dropped for lack of buffer memory. The read is repeated once this many bytes are available.
     Unread { bytes: usize },
     /// In progress on this node.
     Here,

@@ -1,5 +1,5 @@
-//! The queue of answers for a stream. An answer is counted as unread from its arrival, or dropped at
-//! once if there is no room.
+//! The queue of answers for a stream. An answer counts against the memory for unread replies from its arrival, or is
+//! dropped at once if that is full.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -22,7 +22,7 @@ pub(super) enum Arrived {
     Leader(Result<Response, PipelineCut>),
     /// The answer of all groups.
     Everywhere(Result<Response, Refusal>),
-    /// The answer was dropped. It had this many bytes.
+    /// The answer, of this many bytes, was dropped for lack of memory.
     NoRoom { bytes: usize },
 }
 
@@ -37,13 +37,13 @@ pub(super) struct Replies {
 #[derive(Debug, Default)]
 struct Queue {
     arrived: Vec<Arrival>,
-    /// The room for the answers of repeated reads, by tag.
+    /// The memory reserved for the answers of repeated reads, by tag.
     reserved: BTreeMap<u64, Charge>,
     /// Wakes the stream's task if it waits.
     waker: Option<Waker>,
 }
 
-/// An answer. An error has no charge.
+/// An answer, with its charge against the memory for unread replies. An error has no charge.
 #[derive(Debug)]
 pub(super) struct Arrival {
     pub(super) tag: u64,
@@ -67,14 +67,14 @@ impl Replies {
         std::mem::take(&mut queue.arrived)
     }
 
-    /// Reserves room for the answer to a read that is repeated. Returns false if there is none.
+    /// Reserves memory for the answer to a repeated read. Returns false if none is available.
     pub(super) fn reserve(&self, tag: u64, bytes: usize) -> bool {
         let Some(charge) = self.account.admit((Access::Read, bytes), None) else { return false };
         self.lock().reserved.insert(tag, charge);
         true
     }
 
-    /// Frees the room of a request that has ended without its answer.
+    /// Frees the memory reserved for a request that has ended without its answer.
     pub(super) fn release(&self, tag: u64) {
         self.lock().reserved.remove(&tag);
     }

@@ -17,9 +17,9 @@ use super::super::unread::Account;
 use super::work::Work;
 use crate::security::Caller;
 
-/// Frames that are read before replies are sent again.
+/// Maximum number of request frames that are read before replies are sent again.
 const FRAMES_AT_ONCE: usize = 16;
-/// Time without a poll after which the second task checks the stream.
+/// Time without a poll after which the task `check_unpolled` checks the stream.
 const UNPOLLED_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The replies to one client's pipeline. Polling it reads requests, performs them and sends
@@ -27,7 +27,7 @@ const UNPOLLED_INTERVAL: Duration = Duration::from_millis(100);
 /// requests.
 pub(in super::super) struct PipelineStream {
     shared: Arc<Shared>,
-    /// None after the client has sent its last request.
+    /// The client's request stream; `None` after its last request.
     requests: Option<Streaming<PipelineRequest>>,
     /// Triggers the search for late requests.
     sweep: Interval,
@@ -44,7 +44,7 @@ struct Shared {
 struct State {
     work: Work,
     polled: Instant,
-    /// Did the second task stop checking the stream, because it had no work?
+    /// Whether the task `check_unpolled` has stopped checking the stream, because it had no work.
     is_unchecked: bool,
 }
 

@@ -56,7 +56,7 @@ struct Waiting {
 }
 
 impl Waiting {
-    /// A small request needs no turn.
+    /// Polls whether the request may start. A small request always may.
     fn poll_turn(&self, now: Instant, waker: &Waker) -> Poll<Result<(), Overload>> {
         self.ticket.as_ref().map_or(Poll::Ready(Ok(())), |ticket| ticket.poll(now, Some(waker)))
     }

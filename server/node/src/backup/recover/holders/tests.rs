@@ -82,7 +82,7 @@ fn states(directory: &Path, served: [Served; 3]) -> States {
 fn check(map: ShardMap, served: [Served; 3], givers: [u32; 2], gaps: &[u32]) {
     let directory = tempfile::tempdir().unwrap();
     let states = states(directory.path(), served);
-    let holders = Holders::new(map, &states).unwrap();
+    let holders = KeyHolders::new(map, &states).unwrap();
     let found = holders.gaps();
     let is_named = |(gap, group): (&String, &u32)| gap.contains(&format!("0 and {group}"));
     assert!(found.len() == gaps.len() && found.iter().zip(gaps).all(is_named), "{found:?}");
