@@ -298,7 +298,7 @@ fn files_of_other_programs_get_the_right_verdict_or_its_reason() {
             254,
             "is open",
         ),
-        ("JEPSEN\0\0\0\0", "register", 254, "hint: history.edn"),
+        ("JEPSEN\0\0\0\0", "register", 254, "use history.edn"),
     ];
     for (text, model, code, words) in cases {
         dir.write("theirs", text);

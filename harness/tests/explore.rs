@@ -11,8 +11,10 @@ fn explore(arguments: &[&str]) -> (Option<i32>, String) {
 
 #[test]
 fn a_plan_is_repeated_with_its_trace() {
-    let plan =
-        concat!(env!("CARGO_MANIFEST_DIR"), "/simulation/tests/plans/snapshot-after-heal.toml");
+    let plan = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../server/replica-test/tests/plans/snapshot-after-heal.toml"
+    );
     let (code, trace) = explore(&["--trace", "--plan", plan]);
     assert_eq!(code, Some(0));
     assert!(trace.contains("n3 is replaced") && trace.ends_with("valid\n"));

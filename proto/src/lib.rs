@@ -6,7 +6,6 @@
 #[cfg(feature = "client")]
 pub mod client;
 mod pipelined;
-pub mod repairs;
 pub mod status;
 
 pub use pipelined::KvRequest;

@@ -29,7 +29,7 @@ mod ordinary_user;
 mod other_server;
 mod outcome;
 pub mod own_load;
-mod plain_etcd;
+pub mod plain_etcd;
 #[cfg(feature = "postgres")]
 mod postgres;
 pub mod protocol;

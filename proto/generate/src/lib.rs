@@ -38,6 +38,9 @@ fn generate(descriptors: &FileDescriptorSet, with_server: bool) -> Result<tempfi
     tonic_prost_build::configure()
         // Values are large and travel through several hands: `Bytes` are shared instead of copied.
         .bytes(".")
+        .btree_map("StatusResponse.repairs")
+.btree_map("StatusResponse.group_sizes")
+.btree_map("ListMembersResponse.repairs")
         .build_server(with_server)
         .out_dir(folder.path())
         .compile_fds(descriptors.clone())?;

@@ -16,7 +16,6 @@ use crate::admin::{
     ListGroupsResponse, ListMembersRequest, ListMembersResponse, Member, RebalanceRequest,
     SnapshotRequest, StatusRequest, StatusResponse, TransferLeaderRequest,
 };
-use crate::repairs::WithRepairs;
 
 impl Client {
     /// The status of the node that answers.
@@ -26,33 +25,17 @@ impl Client {
 
     /// The status of one group on the node that answers.
     pub async fn status_of_group(&mut self, group: u32) -> Result<StatusResponse, ClientError> {
-        Ok(self.status_and_repairs(group).await?.answer)
-    }
-
-    /// The status of one group on the node that answers, and all of that node's groups that are under repair.
-    pub async fn status_and_repairs(
-        &mut self,
-        group: u32,
-    ) -> Result<WithRepairs<StatusResponse>, ClientError> {
         self.administer(Repeat::Read, StatusRequest { group }, |mut client, request| async move {
-            client.status(request).await.map(WithRepairs::of).map(Response::new)
+            client.status(request).await
         })
         .await
     }
 
     /// The members of a group.
     pub async fn list_members(&mut self, group: u32) -> Result<ListMembersResponse, ClientError> {
-        Ok(self.members_and_repairs(group).await?.answer)
-    }
-
-    /// The members of a group, and those of them that are under repair.
-    pub async fn members_and_repairs(
-        &mut self,
-        group: u32,
-    ) -> Result<WithRepairs<ListMembersResponse>, ClientError> {
         let message = ListMembersRequest { group };
         self.administer(Repeat::Read, message, |mut client, request| async move {
-            client.list_members(request).await.map(WithRepairs::of).map(Response::new)
+            client.list_members(request).await
         })
         .await
     }

@@ -12,6 +12,7 @@ use super::BoxFuture;
 use super::error::Failure;
 use super::kv::Client;
 use super::options::ClientOptions;
+use crate::admin::StatusResponse;
 use crate::kv::ErrorKind;
 use crate::status::DIFFERENT_CLUSTERS;
 
@@ -79,21 +80,18 @@ impl Client {
         let mut asked = JoinSet::new();
         for address in self.addresses.clone() {
             let mut client = Client::new(vec![address.clone()], options.clone());
-            asked.spawn(async move { (client.status_and_repairs(0).await, address) });
+            asked.spawn(async move { (client.status().await, address) });
         }
         let (mut found, mut is_settled) = (Vec::new(), false);
         while let Some(Ok((status, address))) = asked.join_next().await {
-            match status.map(|status| status.node_details) {
-                Ok(Some(details)) => {
-                    let details: serde_json::Value =
-                        serde_json::from_str(&details).unwrap_or_default();
-                    // A node that has not founded or joined a cluster yet has none.
-                    if let Some(founders) = details["cluster_id"].as_str() {
-                        found.push(NamedCluster { address, founders: founders.to_owned() });
-                        is_settled = true;
-                    }
+            match status {
+                Ok(StatusResponse { cluster_id: Some(founders), .. }) => {
+                    found.push(NamedCluster { address, founders });
+                    is_settled = true;
                 }
-                Ok(None) => is_settled = true,
+                // A node without an identity gets one when it founds or joins a cluster, unless it is
+                // too old to report one.
+                Ok(status) => is_settled |= status.command_version.is_none(),
                 // The server has no such method.
                 Err(error) => is_settled |= error.failure().kind == Some(ErrorKind::Unspecified),
             }

@@ -18,7 +18,7 @@ pub struct StatusRequest {
     #[prost(uint32, tag = "1")]
     pub group: u32,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StatusResponse {
     #[prost(uint64, tag = "1")]
     pub node: u64,
@@ -71,6 +71,32 @@ pub struct StatusResponse {
     /// The node's wall clock, in nanoseconds since 1970; the store itself never trusts it.
     #[prost(int64, tag = "21")]
     pub wall_clock: i64,
+    /// The node's groups that are under repair, each with the part that it lacks: state or log.
+    #[prost(btree_map = "uint32, string", tag = "22")]
+    pub repairs: ::prost::alloc::collections::BTreeMap<
+        u32,
+        ::prost::alloc::string::String,
+    >,
+    /// The identity of the cluster; missing until the node has founded or joined one.
+    #[prost(string, optional, tag = "23")]
+    pub cluster_id: ::core::option::Option<::prost::alloc::string::String>,
+    /// The newest command version that the node allows; missing if the node is too old to report it.
+    #[prost(uint64, optional, tag = "24")]
+    pub command_version: ::core::option::Option<u64>,
+    /// The groups of which the node still has a replica, although it is no longer a member.
+    #[prost(uint32, repeated, tag = "25")]
+    pub removed_from: ::prost::alloc::vec::Vec<u32>,
+    /// The size of each group whose leader the node knows.
+    #[prost(btree_map = "uint32, message", tag = "26")]
+    pub group_sizes: ::prost::alloc::collections::BTreeMap<u32, GroupSize>,
+}
+/// The number of a group's voters, as of a log index.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GroupSize {
+    #[prost(uint64, tag = "1")]
+    pub voters: u64,
+    #[prost(uint64, tag = "2")]
+    pub applied: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListMembersRequest {
@@ -87,6 +113,12 @@ pub struct ListMembersResponse {
     pub term: u64,
     #[prost(message, repeated, tag = "4")]
     pub members: ::prost::alloc::vec::Vec<Member>,
+    /// The members that are under repair, each with the part that it lacks: state or log.
+    #[prost(btree_map = "uint64, string", tag = "5")]
+    pub repairs: ::prost::alloc::collections::BTreeMap<
+        u64,
+        ::prost::alloc::string::String,
+    >,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Member {

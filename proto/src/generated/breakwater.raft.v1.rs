@@ -679,7 +679,7 @@ pub mod groups_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Steps of a migration of keys, which a node asks of the groups of others. See server/src/resharding.
+    /// Steps of a migration of keys, which a node asks of the groups of others. See server/node/src/resharding.
     #[derive(Debug, Clone)]
     pub struct GroupsClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -792,7 +792,7 @@ pub mod groups_server {
             request: tonic::Request<super::GroupRequest>,
         ) -> std::result::Result<tonic::Response<super::GroupReply>, tonic::Status>;
     }
-    /// Steps of a migration of keys, which a node asks of the groups of others. See server/src/resharding.
+    /// Steps of a migration of keys, which a node asks of the groups of others. See server/node/src/resharding.
     #[derive(Debug)]
     pub struct GroupsServer<T> {
         inner: Arc<T>,

@@ -101,10 +101,9 @@ impl Plan {
         !self.without.contains(&technique)
     }
 
-    /// Whether simulated clusters are searched beside the runs.
+    /// Whether the store's replicas are to be searched in-process, beside the runs.
     pub(super) fn explores(&self) -> bool {
-        super::exploration::EXPLORER.get().is_some()
-            && self.space.adapter_file.hunt().simulation
+        self.space.adapter_file.hunt().simulation
             && !self.space.is_narrowed
             && self.world != Some(World::Sealed)
     }

@@ -11,7 +11,7 @@ use platform::{NodeId, PlatformError, ProcessState};
 use proto::client::Travel;
 use runner::run::nodes::cluster::{Cluster, ClusterError};
 use runner::usage::{BadUsage, unknown};
-use systems::etcd::{self, EtcdNodes};
+use systems::plain_etcd::{self, EtcdNodes};
 use systems::{Nodes, NotInstalled, OtherServer, ReadMode, Settings, StorageMode, SystemOptions};
 
 use super::client::{EtcdClient, PipelinedClient, UnaryClient};
@@ -115,7 +115,7 @@ impl Kind {
                 OtherServer::version(program).map_err(SubjectError::NoServer)
             }
             (Kind::Store | Kind::Server, _) => Ok(runner::host::version()),
-            (Kind::Etcd, _) => Ok(etcd::version()?),
+            (Kind::Etcd, _) => Ok(plain_etcd::version()?),
         }
     }
 

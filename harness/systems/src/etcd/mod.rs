@@ -45,7 +45,6 @@ use super::{
 };
 use crate::access::Access;
 use crate::kept_connections::KeptConnections;
-pub use crate::plain_etcd::{EtcdNodes, version};
 use crate::protocol::Protocol;
 use crate::setup;
 

@@ -7,7 +7,6 @@
 mod grpc;
 mod grpc_middleware;
 mod http;
-mod node_details;
 mod readiness;
 mod status_details;
 
@@ -19,5 +18,4 @@ pub use grpc_middleware::GrpcMiddleware;
 #[cfg(any(test, fuzzing))]
 pub use http::fuzz as http_fuzz;
 pub use http::{Gateway, GatewayConfig};
-pub use node_details::{GroupSize, NodeDetails};
 pub use readiness::Readiness;

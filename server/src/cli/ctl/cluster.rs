@@ -4,14 +4,12 @@ use std::io::Write;
 
 use clap::Args;
 use proto::client::{Client, ClientError, StatusResponse};
-use proto::repairs::WithRepairs;
 use serde_json::{Value, json};
 
 use super::comparison::{Endpoint, check_one_cluster, warnings};
 use super::connect::ConnectArgs;
 use super::output::{Output, table};
 use super::{Answer, CtlError};
-use crate::api::NodeDetails;
 
 #[derive(Debug, Clone, Args)]
 pub(super) struct StatusArgs {
@@ -47,7 +45,7 @@ pub(super) async fn status(
 ) -> Result<Answer, CtlError> {
     let mut asked = Vec::new();
     for (address, mut client) in connect.clients()? {
-        let status = tokio::spawn(async move { client.status_and_repairs(args.group).await });
+        let status = tokio::spawn(async move { client.status_of_group(args.group).await });
         asked.push((address, status));
     }
     let mut answers = Vec::new();
@@ -57,10 +55,9 @@ pub(super) async fn status(
             answers.push((address, status));
         }
     }
-    let endpoints = answers.iter().filter_map(|(address, status)| {
-        let status = status.as_ref().ok()?;
-        Some(Endpoint { address, status: &status.answer, details: NodeDetails::read(status) })
-    });
+    let endpoints = answers
+        .iter()
+        .filter_map(|(address, status)| Some(Endpoint { address, status: status.as_ref().ok()? }));
     let endpoints: Vec<Endpoint<'_>> = endpoints.collect();
     let one_cluster = check_one_cluster(&endpoints);
     let warnings = if one_cluster.is_ok() { warnings(&endpoints) } else { Vec::new() };
@@ -125,24 +122,23 @@ pub(super) async fn transfer_leader(
 }
 
 /// The answer of a node.
-type NodeStatus = Result<WithRepairs<StatusResponse>, ClientError>;
+type NodeStatus = Result<StatusResponse, ClientError>;
 
 /// The part that the replica of the group lacks, or else the node's first group under repair.
-fn describe_repairs(status: &WithRepairs<StatusResponse>) -> String {
-    let own = status.repairs.get(&u64::from(status.answer.group)).cloned();
+fn describe_repairs(status: &StatusResponse) -> String {
+    let own = status.repairs.get(&status.group).cloned();
     let other =
         status.repairs.iter().next().map(|(group, part)| format!("{part} of group {group}"));
     own.or(other).unwrap_or_else(|| "none".to_owned())
 }
 
 fn status_json((address, status): &(String, NodeStatus)) -> Value {
-    let details = status.as_ref().map(NodeDetails::read).unwrap_or_default();
     match status {
-        Ok(WithRepairs { answer: status, repairs, .. }) => json!({
+        Ok(status) => json!({
             "address": address,
             "node": status.node,
             "cluster": status.cluster,
-            "cluster_id": details.cluster_id,
+            "cluster_id": status.cluster_id,
             "role": status.role,
             "term": status.term,
             "leader": status.leader,
@@ -156,15 +152,15 @@ fn status_json((address, status): &(String, NodeStatus)) -> Value {
             "snapshot_index": status.snapshot_index,
             "group": status.group,
             "groups": status.groups,
-            "repair": repairs.get(&u64::from(status.group)),
-            "groups_under_repair": repairs.keys().collect::<Vec<_>>(),
+            "repair": status.repairs.get(&status.group),
+            "groups_under_repair": status.repairs.keys().collect::<Vec<_>>(),
             "map_version": status.map_version,
             "migration": Some(&status.migration).filter(|it| !it.is_empty()),
             "storage": status.storage,
             "mode": status.mode,
             "version": status.version,
-            "command_version": details.command_version,
-            "removed": details.removed_from.contains(&status.group),
+            "command_version": status.command_version,
+            "removed": status.removed_from.contains(&status.group),
         }),
         Err(error) => json!({"address": address, "error": error.failure().message}),
     }
@@ -172,7 +168,7 @@ fn status_json((address, status): &(String, NodeStatus)) -> Value {
 
 fn status_row((address, status): &(String, NodeStatus)) -> Vec<String> {
     match status {
-        Ok(WithRepairs { answer: status, .. }) => vec![
+        Ok(status) => vec![
             address.clone(),
             status.node.to_string(),
             status.role.clone(),

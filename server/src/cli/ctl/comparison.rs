@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use proto::admin::GroupSize;
 use proto::client::StatusResponse;
 
 use super::CtlError;
-use crate::api::{GroupSize, NodeDetails};
 use crate::cluster_id::ClusterId;
 use crate::command::COMMAND_VERSION;
 
@@ -13,12 +13,11 @@ use crate::command::COMMAND_VERSION;
 pub(super) struct Endpoint<'a> {
     pub(super) address: &'a str,
     pub(super) status: &'a StatusResponse,
-    pub(super) details: NodeDetails,
 }
 
 impl Endpoint<'_> {
     fn cluster_id(&self) -> ClusterId {
-        self.details.cluster_id.as_deref().and_then(ClusterId::parse).unwrap_or_default()
+        self.status.cluster_id.as_deref().and_then(ClusterId::parse).unwrap_or_default()
     }
 
     fn describe(&self) -> String {
@@ -49,26 +48,26 @@ pub(super) fn check_one_cluster(endpoints: &[Endpoint<'_>]) -> Result<(), CtlErr
 pub(super) fn warnings(endpoints: &[Endpoint<'_>]) -> Vec<String> {
     let mut warnings = Vec::new();
     let mut sizes: BTreeMap<u32, GroupSize> = BTreeMap::new();
-    for Endpoint { status, details, .. } in endpoints {
-        if !details.removed_from.is_empty() {
-            let groups = name_groups(&details.removed_from);
+    for Endpoint { status, .. } in endpoints {
+        if !status.removed_from.is_empty() {
+            let groups = name_groups(&status.removed_from);
             warnings.push(format!("node {} was removed from {groups}", status.node));
         }
         if let Some(version) =
-            details.command_version.filter(|version| *version < u64::from(COMMAND_VERSION))
+            status.command_version.filter(|version| *version < u64::from(COMMAND_VERSION))
         {
             warnings.push(format!(
                 "node {} keeps to command version {version} until `finish-upgrade`",
                 status.node
             ));
         }
-        for (group, size) in &details.groups {
+        for (group, size) in &status.group_sizes {
             if sizes.get(group).is_none_or(|known| known.applied < size.applied) {
                 sizes.insert(*group, *size);
             }
         }
     }
-    let mut by_voters: BTreeMap<usize, Vec<u32>> = BTreeMap::new();
+    let mut by_voters: BTreeMap<u64, Vec<u32>> = BTreeMap::new();
     for (group, size) in sizes {
         by_voters.entry(size.voters).or_default().push(group);
     }

@@ -7,7 +7,6 @@ use proto::admin::{
     AddMember, DemoteMember, PromoteMember, RemoveMember, ReplaceMember, UpdateMember,
 };
 use proto::client::{Client, ClientError, Group, ListMembersResponse, Member, MemberChange};
-use proto::repairs::WithRepairs;
 use serde_json::{Value, json};
 
 use super::comparison::name_groups;
@@ -94,7 +93,7 @@ pub(super) async fn member(
 ) -> Result<Answer, CtlError> {
     let (only, change) = match command {
         MemberCommand::List { group } => {
-            return list(&client.members_and_repairs(group).await?, output);
+            return list(&client.list_members(group).await?, output);
         }
         MemberCommand::Add { node, address, learner, only } => {
             (only, MemberChange::Add(AddMember { node, address, stay_learner: learner }))
@@ -154,11 +153,8 @@ pub(super) async fn member(
 }
 
 /// Prints the members. The table has a column for repairs only while there is one.
-fn list(
-    found: &WithRepairs<ListMembersResponse>,
-    output: &mut Output<'_>,
-) -> Result<Answer, CtlError> {
-    let WithRepairs { answer: list, repairs, .. } = found;
+fn list(list: &ListMembersResponse, output: &mut Output<'_>) -> Result<Answer, CtlError> {
+    let repairs = &list.repairs;
     let members = list.members.iter().map(|member| {
         let mut json = member_json(member);
         json["repair"] = json!(repairs.get(&member.node));

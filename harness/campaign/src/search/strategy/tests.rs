@@ -128,9 +128,8 @@ fn both_worlds_have_faults_of_packets() {
 }
 
 #[test]
-fn a_simulated_search_makes_no_simulated_runs() {
+fn a_search_of_simulated_runs_explores_no_replicas() {
     let plan = |world| Plan { space: built_in("store"), ..search(world, 1).plan };
-    crate::search::exploration::EXPLORER.get_or_init(|| |_| ());
     assert!(plan(None).explores());
     assert!(!plan(Some(World::Sealed)).explores());
 }

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use proto::admin::GroupSize;
 use proto::admin::admin_server::{Admin, AdminServer};
 use proto::admin::change_members_request::Change;
 use proto::admin::{
@@ -12,14 +13,12 @@ use proto::admin::{
     StatusResponse, TransferLeaderRequest, TransferLeaderResponse,
 };
 use proto::kv::ErrorKind;
-use proto::repairs::respond;
 use server_core::replica::{MemberChange, MemberRole, MemberStatus, Repairs};
 use server_core::types::{GroupId, NodeId, Role};
 use tonic::{Request, Response, Status};
 
 use super::refusal::{Access, Refusal};
 use super::router::Api;
-use crate::api::NodeDetails;
 use crate::driver::{Administer, Administered};
 use crate::resharding::{AbortError, AddError, Nodes, RebalanceError};
 
@@ -54,7 +53,8 @@ impl Admin for AdminService {
     ) -> Result<Response<StatusResponse>, Status> {
         let config = &self.0.config;
         let group = GroupId(request.into_inner().group);
-        let about_node = StatusResponse {
+        let cluster = self.0.connections.founders().cluster_id();
+        let mut about_node = StatusResponse {
             node: config.node.0,
             cluster: config.cluster.clone(),
             role: "none".to_owned(),
@@ -66,16 +66,24 @@ impl Admin for AdminService {
             map_version: self.0.shards().map().version,
             migration: self.0.resharding.progress(),
             wall_clock: wall_clock(),
+            cluster_id: cluster.is_known().then(|| cluster.to_string()),
+            command_version: Some(config.metrics.command_version.get()),
             ..StatusResponse::default()
         };
-        let repairs =
-            self.0.node.groups().into_iter().filter_map(|group| {
-                Some((u64::from(group.0), self.0.node.repairs(group).own?.name()))
-            });
-        let cluster = self.0.connections.founders().cluster_id();
-        let details = NodeDetails::of(&self.0.node, &cluster, config.metrics.command_version.get());
+        for group in self.0.node.groups() {
+            let lack = self.0.node.repairs(group).own;
+            about_node.repairs.extend(lack.map(|lack| (group.0, lack.name().to_owned())));
+            let Some(replica) = self.0.node.status(group) else { continue };
+            if replica.removed {
+                about_node.removed_from.push(group.0);
+            } else if replica.is_up_to_date() && !replica.voters.is_empty() {
+                let size =
+                    GroupSize { voters: replica.voters.len() as u64, applied: replica.applied.0 };
+                about_node.group_sizes.insert(group.0, size);
+            }
+        }
         let Some(replica) = self.0.node.status(group) else {
-            return Ok(details.add_to(respond(about_node, repairs)));
+            return Ok(Response::new(about_node));
         };
         let status = StatusResponse {
             role: replica.role.name().to_owned(),
@@ -91,7 +99,7 @@ impl Admin for AdminService {
             snapshot_index: replica.snapshot.map_or(0, |it| it.index.0),
             ..about_node
         };
-        Ok(details.add_to(respond(status, repairs)))
+        Ok(Response::new(status))
     }
 
     async fn list_members(
@@ -103,15 +111,15 @@ impl Admin for AdminService {
         if replica.role != Role::Leader {
             return Err(self.0.status_of(Refusal::not_leader(replica.leader)));
         }
-        let list = ListMembersResponse {
+        let Repairs { own, followers, .. } = self.0.node.repairs(group);
+        let repairs = own.map(|lack| (replica.id, lack)).into_iter().chain(followers);
+        Ok(Response::new(ListMembersResponse {
             group: group.0,
             leader: replica.id.0,
             term: replica.term.0,
             members: replica.members.iter().map(member).collect(),
-        };
-        let Repairs { own, followers, .. } = self.0.node.repairs(group);
-        let repairs = own.map(|lack| (replica.id, lack)).into_iter().chain(followers);
-        Ok(respond(list, repairs.map(|(node, lack)| (node.0, lack.name()))))
+            repairs: repairs.map(|(node, lack)| (node.0, lack.name().to_owned())).collect(),
+        }))
     }
 
     async fn change_members(

@@ -16,14 +16,12 @@ use proto::admin::admin_server::Admin;
 use proto::admin::{StatusRequest, StatusResponse};
 use proto::kv::kv_server::Kv;
 use proto::kv::{ErrorKind, RequestContext};
-use proto::repairs::WithRepairs;
 use serde_json::{Value, json};
 use server_core::types::NodeId;
 
 use super::query::{Query, decode};
 use super::reply::Failure;
 use super::{access, kv, overflow};
-use crate::api::NodeDetails;
 use crate::api::grpc::{Api, LargeRequests, Unread};
 use crate::api::readiness::Readiness;
 use crate::metrics::{Metrics, Operation, classic_text, exposition};
@@ -176,15 +174,11 @@ impl<K: Kv, A: Admin> Gateway<K, A> {
         })
     }
 
-    async fn status(
-        &self,
-        caller: Caller,
-        group: u32,
-    ) -> Result<WithRepairs<StatusResponse>, Failure> {
+    async fn status(&self, caller: Caller, group: u32) -> Result<StatusResponse, Failure> {
         let mut request = tonic::Request::new(StatusRequest { group });
         request.extensions_mut().insert(caller);
         let status = self.admin.status(request).await;
-        status.map(WithRepairs::of).map_err(|status| Failure::from_status(&status))
+        status.map(tonic::Response::into_inner).map_err(|status| Failure::from_status(&status))
     }
 
     /// Reads the body, up to the limit.
@@ -233,9 +227,7 @@ async fn status<K: Kv, A: Admin>(
     Extension(caller): Extension<Caller>,
 ) -> Result<Response, Failure> {
     // Without a replica of the group, the status of the node is reported.
-    let first = gateway.status(caller, 0).await?;
-    let details = NodeDetails::read(&first);
-    let node = first.answer;
+    let node = gateway.status(caller, 0).await?;
     let mut groups = Vec::new();
     for group in &node.groups {
         groups.push(group_json(&gateway.status(caller, *group).await?));
@@ -243,9 +235,9 @@ async fn status<K: Kv, A: Admin>(
     let body = json!({
         "node": node.node,
         "cluster": node.cluster,
-        "cluster_id": details.cluster_id,
+        "cluster_id": node.cluster_id,
         "version": node.version,
-        "command_version": details.command_version,
+        "command_version": node.command_version,
         "storage": node.storage,
         "mode": node.mode,
         "groups": groups,
@@ -253,8 +245,7 @@ async fn status<K: Kv, A: Admin>(
     Ok(Json(body).into_response())
 }
 
-fn group_json(found: &WithRepairs<StatusResponse>) -> Value {
-    let WithRepairs { answer: status, repairs, .. } = found;
+fn group_json(status: &StatusResponse) -> Value {
     json!({
         "group": status.group,
         "role": status.role,
@@ -268,8 +259,8 @@ fn group_json(found: &WithRepairs<StatusResponse>) -> Value {
         "snapshot_index": status.snapshot_index,
         "voters": status.voters,
         "learners": status.learners,
-        "removed": NodeDetails::read(found).removed_from.contains(&status.group),
-        "repair": repairs.get(&u64::from(status.group)),
+        "removed": status.removed_from.contains(&status.group),
+        "repair": status.repairs.get(&status.group),
     })
 }
 
