@@ -117,7 +117,7 @@ pub fn example_files(language: Language) -> Vec<(&'static str, String)> {
     };
     let mut files = vec![(
         ADAPTER_FILE_NAME,
-        ADAPTER_FILE.replace(PYTHON_CLIENT, run).replace("../../../schemas", "./schemas"),
+        ADAPTER_FILE.replace(PYTHON_CLIENT, run).replace("../../schemas", "./schemas"),
     )];
     files.extend(client.iter().map(|&(name, text)| (name, text.to_owned())));
     files.push(("store.py", STORE.to_owned()));
